@@ -41,22 +41,29 @@ class OldPaths:
 
     def find_spec(self, name: str, path: Sequence[str] | None, _target: ModuleType | None = None) -> ModuleSpec | None:
         """Return the spec for an old path, or for a module that must also provide old names. Otherwise return None."""
+        if not self._is_in_our_package(name):
+            return None
+        if new_path := self._new_path(name):
+            return ModuleSpec(name, _MovedModuleLoader(new_path))  # type: ignore[arg-type]
+        is_top_level = path is None
+        has_old_children = name in self._parent_packages and not is_top_level
+        if name in self._old_names_by_module or has_old_children:
+            return self._build_spec_with_old_names(name, path)
+        return None
+
+    def _is_in_our_package(self, name: str) -> bool:
+        """Tell our packages from a program's own, which may also be named ``store``. Only ours import this module."""
         package = name.partition(".")[0]
-        # A program may have its own package named ``store``, for example. Only ours import this module.
-        if package not in self._parent_packages or not hasattr(sys.modules.get(package), "_import_hook"):
-            return None
-        if new := self._new_path(name):
-            return ModuleSpec(name, _MovedModule(new))  # type: ignore[arg-type]
-        # ``path`` is None for a top-level package.
-        if name not in self._old_names_by_module and (name not in self._parent_packages or path is None):
-            return None
-        # The module either provides old names, or is a parent package of an old path.
+        return package in self._parent_packages and hasattr(sys.modules.get(package), "_import_hook")
+
+    def _build_spec_with_old_names(self, name: str, path: Sequence[str] | None) -> ModuleSpec:
         names = self._old_names_by_module.get(name, {})
         spec = _find_real_spec(name, path)
         if spec is None or spec.origin is None:  # An upgrade may leave a folder with only ``__pycache__``.
-            return ModuleSpec(name, _RemovedModule(names), is_package=name in self._parent_packages)  # type: ignore[arg-type]
+            loader: Any = _RemovedModuleLoader(names)
+            return ModuleSpec(name, loader, is_package=name in self._parent_packages)
         if names:
-            spec.loader = _ModuleWithOldNames(spec.loader, names)  # type: ignore[assignment]
+            spec.loader = _OldNamesLoader(spec.loader, names)  # type: ignore[assignment]
         return spec
 
     def _new_path(self, name: str) -> str | None:
@@ -77,7 +84,7 @@ def _find_real_spec(name: str, path: Sequence[str] | None) -> ModuleSpec | None:
     return None
 
 
-class _MovedModule:
+class _MovedModuleLoader:
     """Load a moved module."""
 
     def __init__(self, new_path: str) -> None:
@@ -100,7 +107,7 @@ class _MovedModule:
         return loader.get_code(self._new_path) if loader else None
 
 
-class _RemovedModule:
+class _RemovedModuleLoader:
     """Load a module or package that has no file any more."""
 
     def __init__(self, names: Mapping[str, str]) -> None:
@@ -113,30 +120,30 @@ class _RemovedModule:
         """There is no code to run."""
 
 
-class _ModuleWithOldNames:
+class _OldNamesLoader:
     """Wrap a module's real loader, and add the names, methods and keywords that the module had in earlier releases."""
 
     def __init__(self, loader: Any, rows: Mapping[str, str]) -> None:
         self._loader = loader
-        self._rows = rows
+        self._name_rows = {name: row for name, row in rows.items() if "." not in name}
+        self._member_rows = {name: row for name, row in rows.items() if "." in name}
 
     def __getattr__(self, name: str) -> Any:
         """Leave everything else, such as reading the source or a package's data files, to the real loader."""
         return getattr(self._loader, name)
 
     def create_module(self, spec: ModuleSpec) -> ModuleType:
-        old_names = {name: row for name, row in self._rows.items() if "." not in name}
-        return _create_module_with_old_names(spec.name, old_names)
+        return _create_module_with_old_names(spec.name, self._name_rows)
 
     def exec_module(self, module: ModuleType) -> None:
         self._loader.exec_module(module)
         namespace = vars(module)
-        for old_name, row in self._rows.items():
+        for old_name, row in self._member_rows.items():
             class_name, _, old_member = old_name.partition(".")
-            if old_member:
-                _add_old_member(namespace[class_name], old_member, row)
-            elif old_name in namespace and " " in row:  # The function has kept its name, but not its keywords.
-                _, keywords = _parse_row(row)
+            _add_old_member(namespace[class_name], old_member, row)
+        for old_name, row in self._name_rows.items():
+            _, keywords = _parse_row(row)
+            if keywords and old_name in namespace:  # The function has kept its name, but not its keywords.
                 namespace[old_name] = _accept_old_keywords(namespace[old_name], keywords)
             elif "__all__" in namespace:
                 namespace["__all__"].append(old_name)

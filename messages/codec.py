@@ -84,7 +84,9 @@ _FAULTS_MAX = 100
 _GZIP_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
 _DEFLATE_RATIO_MAX = 1032
 _MEASURED_BYTES_MAX = 1024 * 1024  # This takes a millisecond or two, which an event loop can spare.
-_LARGE_BYTES = 64 * 1024
+_GZIP_PREFIX_BYTES = 64 * 1024  # Only so much of a body is decompressed to estimate its size.
+_ARCHIVE_SIGNATURE_BYTES = 4
+_LARGE_JSON_BYTES = 64 * 1024  # The keys of a larger body are checked before pydantic reads it.
 # Pydantic needs 0.7 KB for each object and 1 KB for each unknown field. The longest lists have 5,000 items of about ten objects.
 _OBJECTS_MAX = 60_000
 _UNKNOWN_FIELDS_MAX = 1000
@@ -163,17 +165,23 @@ def unpacked_size(body: bytes, content_encoding: str) -> int:
         return largest if is_archive(body) else len(body)
     if _GZIP_MEMBER_START.search(body, 1):
         return largest
+    return _estimate_gzip_member_size(body, default=largest)
+
+
+def _estimate_gzip_member_size(body: bytes, default: int) -> int:
+    """Return the size that a single member states, or measure it if padding may have falsified that number."""
     stated_size = int.from_bytes(body[-4:], "little")
     # Each zero byte of padding divides the number at the end by 256.
     may_be_padded = body.endswith(b"\0") and stated_size * 256 <= len(body) * _DEFLATE_RATIO_MAX
+    wanted_bytes = _MEASURED_BYTES_MAX if may_be_padded else _ARCHIVE_SIGNATURE_BYTES
     try:
-        # ``gunzip`` stops as soon as the content exceeds ``bytes_max``. Four bytes are enough to recognize an archive.
-        first_bytes = gunzip(body[:_LARGE_BYTES], bytes_max=_MEASURED_BYTES_MAX if may_be_padded else 4)
+        first_bytes = gunzip(body[:_GZIP_PREFIX_BYTES], bytes_max=wanted_bytes)  # It stops once it has more.
     except Malformed:
-        return largest if len(body) > _LARGE_BYTES else len(body)
+        return default if len(body) > _GZIP_PREFIX_BYTES else len(body)
     if is_archive(first_bytes) or len(first_bytes) > _MEASURED_BYTES_MAX:
-        return largest
-    return max(len(body), len(first_bytes) if may_be_padded else stated_size)
+        return default
+    content_size = len(first_bytes) if may_be_padded else stated_size
+    return max(len(body), content_size)
 
 
 def encode(message: Message) -> tuple[bytes, str]:
@@ -191,12 +199,16 @@ def list_client_bodies(message: Message) -> list[bytes]:
     A sender may be upgraded between a message and its retry, which is then still a duplicate.
     """
     if message.kind == "credential.roster_received":  # Before 0.9.0, the client sent each holder's default status.
-        roster = cast("CredentialRosterReceived", message)
-        holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in roster.holders)
-        return [encode(message.model_copy(update={"holders": holders}))[0]]
+        return [encode(_with_explicit_statuses(cast("CredentialRosterReceived", message)))[0]]
     if message.kind in _LATER_FIELDS:
         return [encode(message)[0], message.model_dump_json(exclude_none=True).encode()]
     return []
+
+
+def _with_explicit_statuses(roster: CredentialRosterReceived) -> CredentialRosterReceived:
+    """Mark each holder's status as set, so that a default status is serialized too."""
+    holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in roster.holders)
+    return roster.model_copy(update={"holders": holders})
 
 
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
@@ -235,7 +247,7 @@ def _is_gzip(content_encoding: str) -> bool:
 
 
 def _from_json(model: type[Message], body: bytes, *, is_stored: bool) -> Message:
-    is_large = len(body) > _LARGE_BYTES
+    is_large = len(body) > _LARGE_JSON_BYTES
     if is_large:
         _check_keys(body, model.kind)
     try:

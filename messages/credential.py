@@ -70,6 +70,7 @@ ListedStatus = Literal[Status, "active_in_renewal"]
 """A status in a license list. A registration in renewal is valid even after its expiration date."""
 _STATUS_CHARS_MAX: Final = 60
 """The limit of a ``ShortLine``."""
+_DROPPABLE_FIELDS: Final = ("name", "email", "npi", "expires_on", "status")
 
 
 class CredentialChanged(Message):
@@ -168,21 +169,27 @@ def _drop_invalid_fields(raw_holder: object) -> object:
         return CspHolder.model_validate(raw_holder)
     except ValidationError as error:
         invalid_fields = {fault["loc"][0] for fault in error.errors()}
-    left_out = tuple(name for name in ("name", "email", "npi", "expires_on", "status") if name in invalid_fields)
-    cleaned = raw_holder | dict.fromkeys(left_out) | {"name": "-"}  # A name is required, so validate with a stand-in.
-    kept = {}
-    if "status" in left_out and isinstance(raw_holder["status"], str):
-        kept["status"] = shorten_status(raw_holder["status"])
-        cleaned["status"] = "lapsed"  # This stand-in needs no expiration date.
+    left_out = tuple(name for name in _DROPPABLE_FIELDS if name in invalid_fields)
+    return _read_holder_without(left_out, raw_holder) or raw_holder
+
+
+def _read_holder_without(left_out: tuple[str, ...], raw_holder: dict[str, Any]) -> PartlyReadHolder | None:
+    """Return the holder without these fields, or None if the rest is invalid or does not show the registration's state."""
+    has_unknown_status = "status" in left_out and isinstance(raw_holder["status"], str)
+    # A name and a status are required, so the other fields are validated with stand-ins for these two.
+    stand_ins = {"name": "-", "status": "lapsed"} if has_unknown_status else {"name": "-"}
     try:
-        holder = CspHolder.model_validate(cleaned)
+        holder = CspHolder.model_validate(raw_holder | dict.fromkeys(left_out) | stand_ins)
     except ValidationError:
-        return raw_holder
+        return None
     # Whether an active registration is valid depends on its expiration date, so that date cannot be dropped.
     if "expires_on" in left_out and holder.status in ("active", IN_RENEWAL):
-        return raw_holder
-    name = "" if "name" in left_out else raw_holder["name"].strip()
-    fields: dict[str, Any] = {**vars(holder), **kept, "name": name, "left_out": left_out}
+        return None
+    fields: dict[str, Any] = vars(holder) | {
+        "name": "" if "name" in left_out else raw_holder["name"].strip(),
+        "status": shorten_status(raw_holder["status"]) if has_unknown_status else holder.status,
+        "left_out": left_out,
+    }
     return PartlyReadHolder.model_construct(holder.model_fields_set, **fields)
 
 

@@ -202,13 +202,19 @@ class Message(BaseModel):
         """Set the kind from the names of the class and its module, and ``acted_by`` from ``rights``."""
         super().__pydantic_init_subclass__(**kwargs)
         if (rights := vars(cls).get("rights")) is not None and "acted_by" not in vars(cls):
-            # ``rights.standings`` maps each field that identifies an acting person to the role that this person must have.
-            implied = {
-                field: _GROUP_BY_STANDING.get(standing, "account_holders")
-                for field, standing in rights.standings.items()
-            }
-            # A group that is inherited from a base class takes precedence over the implied one.
-            cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
+            cls._derive_acted_by(rights)
+        cls._derive_kind()
+
+    @classmethod
+    def _derive_acted_by(cls, rights: Rights) -> None:
+        """Give each acting person the group that their standing implies, unless a base class has set one."""
+        implied = {
+            field: _GROUP_BY_STANDING.get(standing, "account_holders") for field, standing in rights.standings.items()
+        }
+        cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
+
+    @classmethod
+    def _derive_kind(cls) -> None:
         family = cls.__module__.rpartition(".")[2].removesuffix("_")  # `import` is a Python keyword
         unprefixed_name = cls.__name__.removeprefix(class_prefix(family))
         if unprefixed_name == cls.__name__ or not unprefixed_name:

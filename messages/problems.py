@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import re
 import tomllib
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from importlib import resources
@@ -22,6 +22,10 @@ from messages.message import collect_declared, kinds
 GENERAL_TOPICS = frozenset({"request", "message", "field", "processing"})
 """The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
 
+_OPTIONAL_DETAIL = re.compile(r" \(\{\w+\}\)|: \{found\}")
+"""A placeholder in parentheses or after a colon. The sentence is complete without it."""
+_PLACEHOLDER_WITH_PREVIOUS_WORD = re.compile(r"(\w+ )?\{\w+\}")
+# All checks use the same names, ``found`` and ``expected``, so only the word before a placeholder shows its meaning.
 _PLACEHOLDER_BY_PREVIOUS_WORD = {
     "ASAP ": "[version]",
     "by ": "[due date]",
@@ -81,21 +85,27 @@ def _collect_model_problems() -> Iterator[Problem]:
 def _collect_check_problems() -> Iterator[Problem]:
     """Explain each check by joining the texts of its variants, such as ``R17`` and ``R17.prescriber``."""
     for code, variant_ids in groupby(sorted(CHECKS), lambda check: check.partition(".")[0]):
-        # Each variant has two message templates: ``problem`` and ``what_to_do``.
-        variants = [CHECKS[check] for check in variant_ids]
-        causes, remedies = [variant.problem for variant in variants], [variant.what_to_do for variant in variants]
-        pairs = dict.fromkeys(
-            (_generalize_texts([cause]), _generalize_texts([remedy]))
-            for cause, remedy in zip(causes, remedies, strict=True)
+        variants = [
+            (_generalize(CHECKS[check].problem), _generalize(CHECKS[check].what_to_do)) for check in variant_ids
+        ]
+        yield Problem(
+            code,
+            topic="check",
+            cause=_join_alternatives(cause for cause, _ in variants),
+            remedy=_join_alternatives(remedy for _, remedy in variants),
+            variants=tuple(dict.fromkeys(variants)),
         )
-        yield Problem(code, "check", _generalize_texts(causes), _generalize_texts(remedies), tuple(pairs))
 
 
-def _generalize_texts(texts: Sequence[str]) -> str:
-    """Join message templates, without the placeholders that a real reply fills in."""
-    shortened = (re.sub(r" \(\{\w+\}\)|: \{found\}", "", text).replace("{field_name}", "the field") for text in texts)
-    without_placeholders = (re.sub(r"(\w+ )?\{\w+\}", _describe_placeholder, text) for text in shortened)
-    return " Or: ".join(dict.fromkeys(text[0].upper() + text[1:] for text in without_placeholders))
+def _join_alternatives(texts: Iterable[str]) -> str:
+    return " Or: ".join(dict.fromkeys(texts))
+
+
+def _generalize(template: str) -> str:
+    """Rewrite a message template for no case in particular: "we counted {expected}" becomes "we counted [number]"."""
+    text = _OPTIONAL_DETAIL.sub("", template).replace("{field_name}", "the field")
+    text = _PLACEHOLDER_WITH_PREVIOUS_WORD.sub(_describe_placeholder, text)
+    return text[0].upper() + text[1:]
 
 
 def _describe_placeholder(match: re.Match[str]) -> str:

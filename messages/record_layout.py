@@ -36,6 +36,10 @@ class _AsapField(NamedTuple):
     segment: str
     position: int
     write: Callable[[Any], str]
+    name: str
+    """Such as PAT07."""
+    is_text: bool
+    """False for dates, times, decimals and the status, which are converted when they are written."""
 
 
 _FieldMap = Mapping[str, "_AsapField | _FieldMap"]
@@ -86,13 +90,13 @@ def _normalize_model(part: _Part, field_map: _FieldMap) -> _Part:
     updates: dict[str, Any] = {}
     for name, value in vars(part).items():
         target = field_map[name]
-        if not isinstance(target, _AsapField):
-            if isinstance(value, tuple):
-                updates[name] = tuple(_normalize_model(item, target) for item in value)
-            elif value is not None:
-                updates[name] = _normalize_model(value, target)
-        elif target.write is str and isinstance(value, str):  # Dates, times and the status have other writers.
-            updates[name] = normalize_value(f"{target.segment}{target.position:02}", value)
+        if isinstance(target, _AsapField):
+            if target.is_text and isinstance(value, str):
+                updates[name] = normalize_value(target.name, value)
+        elif isinstance(value, tuple):
+            updates[name] = tuple(_normalize_model(item, target) for item in value)
+        elif value is not None:
+            updates[name] = _normalize_model(value, target)
     if isinstance(part, Prescriber) and part.dea:
         # A prescriber's DEA number may have its suffix attached, as in AS1234563-012.
         updates["dea"], updates["dea_suffix"] = split_dea_suffix(updates["dea"], updates.get("dea_suffix", ""))
@@ -126,9 +130,12 @@ def _write_fields(field_map: _FieldMap, values: Mapping[str, object], segments: 
 
 
 @cache
-def _build_field_map(model: type[Part], names: str = "") -> _FieldMap:
-    """Map a model's fields to ASAP fields. For a model that is used in several places, ``names`` lists them in order."""
-    inherited_names = iter(names.split())
+def _build_field_map(model: type[Part], inherited_asap_names: tuple[str, ...] = ()) -> _FieldMap:
+    """Map a model's fields to ASAP fields.
+
+    A model that is used in several places cannot name its ASAP fields itself, so its parent lists them in order.
+    """
+    inherited_names = iter(inherited_asap_names)
     field_map: dict[str, _AsapField | _FieldMap] = {}
     for name, field in model.model_fields.items():
         annotated_names = next((annotation.names for annotation in field.metadata if isinstance(annotation, Asap)), "")
@@ -136,7 +143,7 @@ def _build_field_map(model: type[Part], names: str = "") -> _FieldMap:
         if nested_model is None:
             field_map[name] = _look_up_asap_field(annotated_names or next(inherited_names))
         else:
-            field_map[name] = _build_field_map(nested_model, annotated_names)
+            field_map[name] = _build_field_map(nested_model, tuple(annotated_names.split()))
     return MappingProxyType(field_map)
 
 
@@ -145,7 +152,7 @@ def _look_up_asap_field(name: str) -> _AsapField:
     field = get_segment_fields(VERSION)[segment][position - 1]
     # DSP01 is the reporting status. The types DT, TM and D are a date, a time and a decimal.
     write = _STATUSES.__getitem__ if name == "DSP01" else _WRITERS.get(field.type, str)
-    return _AsapField(segment, position, write)
+    return _AsapField(segment, position, write, name, is_text=write is str)
 
 
 def _find_nested_model(annotation: object) -> type[Part] | None:
@@ -160,7 +167,7 @@ def _find_nested_model(annotation: object) -> type[Part] | None:
 def _list_json_names(field_map: _FieldMap, path: str = "") -> Iterator[tuple[str, str]]:
     for name, target in field_map.items():
         if isinstance(target, _AsapField):
-            yield f"{target.segment}{target.position:02}", path + name
+            yield target.name, path + name
         else:
             yield from _list_json_names(target, f"{path}{name}.{{}}." if name == _INGREDIENTS else f"{path}{name}.")
 

@@ -1,6 +1,7 @@
 """Validate the fields of an ASAP segment one by one. This is the slow path, for segments that fail the quick pattern match.
 
-Values that might identify a patient are described ("8 digits") instead of shown.
+Values that might identify a patient are described ("8 digits") instead of shown. ``checks.csv`` explains
+each check, such as R24.pairs, and ``fields.csv`` each field, such as PAT01.
 """
 
 from __future__ import annotations
@@ -45,12 +46,12 @@ from messages.values.animal_names import is_animal_name
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.values.patient_codes import species_code
 
-# Other checks cover these fields, so checks R13 and R15 skip them.
-_OWN_CHECK = frozenset({"TH03", "TH07", "DSP01", "DSP02", "DSP04", "DSP06", "DSP09", "DSP10", "DSP13", "CDI04"})
-_HEADER_CHECKED = frozenset({"TH01", "TH02", "TH05", "TH06", "TH09"})  # by checks F02, F08, F12, F03
-_ADDRESS = frozenset({"PAT12", "PAT14", "PAT15", "PAT16"})
-_IDENTITY = frozenset({"DSP05", "DSP06", "DSP09"})  # they identify a record (rule 48), and check R14 reports empty ones
-_REQUIRED_BY_R_CHECK = frozenset({"DSP01", "DSP02"})  # by checks R01, R02
+_VALUE_CHECKED_ELSEWHERE = frozenset("TH03 TH07 DSP01 DSP02 DSP04 DSP06 DSP09 DSP10 DSP13 CDI04".split())
+"""These fields have checks of their own, which replace the general ones of codes, formats and lengths."""
+_ABSENCE_CHECKED_ELSEWHERE = frozenset({"DSP01", "DSP02"})  # by checks R01, R02
+_CHECKED_WITH_HEADER = frozenset({"TH01", "TH02", "TH05", "TH06", "TH09"})  # by checks F02, F08, F12, F03
+_US_ADDRESS_FIELDS = frozenset({"PAT12", "PAT14", "PAT15", "PAT16"})
+_RECORD_KEY_FIELDS = frozenset({"DSP05", "DSP06", "DSP09"})  # They identify a record (rule 48).
 PLACEHOLDERS = frozenset("UNKNOWN UNK TEST TESTING PATIENT NONE NA N/A XXX ANONYMOUS REPORT ZERO".split())
 """Words that are entered in place of a person's real name (check R27)."""
 _STATE = re.compile(r"[A-Za-z]{2}")
@@ -109,7 +110,7 @@ class FieldChecks:
         findings: list[Finding] = []
         for field in self._table[segment]:
             value = fields[field.position]
-            if field.name in _HEADER_CHECKED:
+            if field.name in _CHECKED_WITH_HEADER:
                 continue
             if not value or value.isspace():
                 if field.required and not self._is_waived(field, fields):
@@ -124,11 +125,13 @@ class FieldChecks:
 
     def _is_waived(self, field: Field, fields: Sequence[str]) -> bool:
         """Return whether another check reports the missing field, or a patient from abroad (PAT22) needs none."""
-        return field.name in _REQUIRED_BY_R_CHECK or (field.name in _ADDRESS and bool(fields[PAT_FOREIGN_COUNTRY]))
+        return field.name in _ABSENCE_CHECKED_ELSEWHERE or (
+            field.name in _US_ADDRESS_FIELDS and bool(fields[PAT_FOREIGN_COUNTRY])
+        )
 
     def _check_value(self, field: Field, value: str) -> Finding | None:
         """Check a value against its field's code list (R13), format (R03, R04) and maximum length (R15)."""
-        if field.name in _OWN_CHECK:
+        if field.name in _VALUE_CHECKED_ELSEWHERE:
             return None
         if field.codes and value not in field.codes:
             is_personal = field.name.startswith(("PAT", "AIR"))
@@ -186,7 +189,11 @@ class FieldChecks:
                 findings.append(Finding("R25", "PAT15"))
             if pat[PAT_ZIP].strip() and not _ZIP.fullmatch(pat[PAT_ZIP]):
                 findings.append(Finding("R25", "PAT16"))
-        findings = _add_species_findings(findings, pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+        species_findings = _check_species(pat[PAT_SPECIES], pat[PAT_ANIMAL_NAME], pat[PAT_NAMES])
+        if any(finding.field == "PAT20" for finding in species_findings):
+            # R26 explains an odd species better than R13 and R15 do.
+            findings = [finding for finding in findings if finding.field != "PAT20"]
+        findings += species_findings
         return (*findings, *_find_placeholder_names("PAT", (PAT_LAST_NAME, PAT_FIRST_NAME), pat))
 
     def prescriber(self, pre: Sequence[str]) -> tuple[Finding, ...]:
@@ -212,9 +219,9 @@ class FieldChecks:
         findings = list(self.segment("AIR", air))
         if air[AIR_SERIAL_NUMBER] and not air[AIR_SERIAL_STATE]:
             findings.append(Finding("R24", "AIR01"))
-        if air[AIR_PICKUP_ID_JURISDICTION] and not (
-            air[AIR_PICKUP_ID_TYPE] and (air[AIR_PICKUP_ID] or self._is_version_5)
-        ):
+        # The jurisdiction of the ID shown at pickup requires the ID's type, and before version 5.0 also the ID itself.
+        has_pickup_id = air[AIR_PICKUP_ID_TYPE] and (air[AIR_PICKUP_ID] or self._is_version_5)
+        if air[AIR_PICKUP_ID_JURISDICTION] and not has_pickup_id:
             findings.append(Finding("R24.pairs", "AIR03"))
         return tuple(findings)
 
@@ -223,21 +230,21 @@ def _choose_missing_value_check(name: str, fields: Sequence[str]) -> str:
     # PAT08 is the first name. If only that is missing, the patient may have a single name.
     if name == "PAT08" and fields[PAT_LAST_NAME].strip():
         return "R14.one_name"
-    return "R14.identity" if name in _IDENTITY else "R14"
+    return "R14.identity" if name in _RECORD_KEY_FIELDS else "R14"
 
 
-def _add_species_findings(
-    findings: list[Finding], code: str, animal_name: str, own_names: Sequence[str]
-) -> list[Finding]:
-    """Add the findings of check R26. They replace those of R13 and R15, because they explain an odd species better."""
-    others = [finding for finding in findings if finding.field != "PAT20"]
-    if species_code(code) is None:  # The species (PAT20) is not recognized.
-        return [*others, Finding("R26.unknown", "PAT20")]
+def _check_species(code: str, animal_name: str, own_names: Sequence[str]) -> list[Finding]:
+    """Check that the species (PAT20) is understood, and that it agrees with the animal's name (PAT23)."""
+    if species_code(code) is None:
+        return [Finding("R26.unknown", "PAT20")]
     if resolve_species(code, animal_name, own_names) != ANIMAL:
-        return [*findings, Finding("R26.human", "PAT23")] if is_animal_name(animal_name, own_names) else findings
-    if code != ANIMAL:
-        findings = [*others, Finding("R26.species", "PAT20")]
-    return findings if animal_name.strip() else [*findings, Finding("R26", "PAT23")]
+        return [Finding("R26.human", "PAT23")] if is_animal_name(animal_name, own_names) else []
+    findings = []
+    if code != ANIMAL:  # Only a word such as "Dog", or the name, shows that this is an animal.
+        findings.append(Finding("R26.species", "PAT20"))
+    if not animal_name.strip():
+        findings.append(Finding("R26", "PAT23"))
+    return findings
 
 
 def _find_placeholder_names(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:

@@ -1,4 +1,4 @@
-"""Split an ASAP file into segments, and read its header.
+"""Split an ASAP file into segments.
 
 The first segment, TH, defines both delimiters. In ``TH*4.2*1*01**20260131*1200*P**~~``, the character after TH is the
 field separator, and the value of the ninth field (TH09) is the segment terminator.
@@ -9,25 +9,17 @@ from __future__ import annotations
 import codecs
 from collections.abc import Iterator
 from dataclasses import dataclass
-from datetime import UTC, timedelta
 
 from messages.asap.escapes import ESCAPE, Escapes
-from messages.asap.severities import CheckRules
-from messages.asap.table import VERSIONS
 from messages.asap.validation_errors import (
-    ErrorCollector,
     Finding,
-    describe_value,
-    show_code_or_describe,
-    show_number_or_describe,
 )
-from messages.asap.values import Header, is_time, iso_date
 from messages.files.text import UTF_8, WINDOWS_1252, decode, encode
 
 WINDOW_BYTES = 32 * 1024  # about 80 records, small enough for the cache of the processor (measured: 1.7 times faster)
 _SEGMENT_BYTES_MAX = 1024 * 1024  # the rest of a longer one is not read, because its length fails the file (check F15)
 _HEAD_BYTES = 4 * 1024
-_TH_FIELDS = 9
+TH_FIELDS = 9
 _PADDING = b" \t\n\v\f\r\0\x1a"  # after TT: blanks, and DOS's end of file (Ctrl-Z) or NULs up to the end of a block
 
 
@@ -52,25 +44,31 @@ class Frame:
         TH ends with two terminators: the value of TH09, and then the terminator itself. The empty text between them is
         skipped.
         """
+        for number, text in enumerate(self._iter_window_texts()):
+            segments = self._split_segments(text)
+            if number == 0 and len(segments) > 1 and not segments[1].strip(self.separator):
+                del segments[1]
+            if segments:
+                yield segments
+
+    def _iter_window_texts(self) -> Iterator[str]:
+        """Yield the text in pieces that end just before a terminator."""
         terminator_bytes = encode(self.terminator, self.encoding)
-        terminator_and_space, is_line_based = f"{self.terminator} ", self.terminator in "\r\n"
-        offset, is_first_window = self.start, True
+        offset = self.start
         while offset < self.tail_at:
             end = self.body.rfind(terminator_bytes, offset, min(offset + WINDOW_BYTES, self.tail_at))
             if end < 0:  # This segment is longer than a window.
                 end = self.body.find(terminator_bytes, offset)
-            text = decode(self.body[offset : min(end, offset + _SEGMENT_BYTES_MAX)], self.encoding)
+            yield decode(self.body[offset : min(end, offset + _SEGMENT_BYTES_MAX)], self.encoding)
             offset = end + len(terminator_bytes)
-            segments = text.split(self.terminator)
-            if "\n" in text or "\r" in text or terminator_and_space in text:
-                segments = [segment.strip("\r\n ") for segment in segments]
-            if is_line_based:  # a blank line is no segment
-                segments = [segment for segment in segments if segment]
-            if is_first_window and len(segments) > 1 and not segments[1].strip(self.separator):
-                del segments[1]
-            is_first_window = False
-            if segments:
-                yield segments
+
+    def _split_segments(self, text: str) -> list[str]:
+        segments = text.split(self.terminator)
+        if "\n" in text or "\r" in text or f"{self.terminator} " in text:
+            segments = [segment.strip("\r\n ") for segment in segments]
+        if self.terminator in "\r\n":  # A blank line is no segment.
+            segments = [segment for segment in segments if segment]
+        return segments
 
     @property
     def first(self) -> str:
@@ -107,14 +105,10 @@ def open_frame(body: bytes) -> Frame | Finding:
         header_end = body.index(terminator_bytes, start)
         body = body[:header_end] + Escapes(separator, terminator).hide(body[header_end:], encoding)
         content_end = _find_content_end(body)
-    # Look in the padding first, because the terminator may itself be a padding character: a line break, or Ctrl-Z.
-    last_terminator = body.find(terminator_bytes, max(content_end - len(terminator_bytes), 0))
-    if last_terminator < 0:
-        last_terminator = body.rfind(terminator_bytes)
     return Frame(
         body=body,
         start=start,
-        tail_at=last_terminator + len(terminator_bytes),
+        tail_at=_find_last_terminator(body, terminator_bytes, content_end) + len(terminator_bytes),
         end=content_end,
         separator=separator,
         terminator=terminator,
@@ -124,8 +118,8 @@ def open_frame(body: bytes) -> Frame | Finding:
 
 def _find_terminator(head: str, separator: str) -> str | None:
     """Return the segment terminator that TH09 defines, or None if it is missing or unusable."""
-    *leading_fields, rest = head.split(separator, _TH_FIELDS)
-    if len(leading_fields) < _TH_FIELDS or any("\r" in field or "\n" in field for field in leading_fields):
+    *leading_fields, rest = head.split(separator, TH_FIELDS)
+    if len(leading_fields) < TH_FIELDS or any("\r" in field or "\n" in field for field in leading_fields):
         return None
     terminator = rest[:1]
     if terminator in ("\r", "\n"):
@@ -133,6 +127,12 @@ def _find_terminator(head: str, separator: str) -> str | None:
     if terminator == separator or not _is_delimiter(terminator):
         return None
     return terminator
+
+
+def _find_last_terminator(body: bytes, terminator: bytes, content_end: int) -> int:
+    """Look in the padding first, because the terminator may itself be a padding character: a line break, or Ctrl-Z."""
+    offset = body.find(terminator, max(content_end - len(terminator), 0))
+    return offset if offset >= 0 else body.rfind(terminator)
 
 
 def _find_content_end(body: bytes) -> int:
@@ -156,67 +156,5 @@ def _detect_encoding(head: bytes) -> str:
     """Return Windows-1252 if a delimiter is not valid UTF-8, so that it cannot combine with the byte before it."""
     text = head.decode(errors="surrogateescape")
     separator = text[2:3]
-    terminator = text.split(separator, _TH_FIELDS)[-1][:1] if separator else ""
+    terminator = text.split(separator, TH_FIELDS)[-1][:1] if separator else ""
     return WINDOWS_1252 if any("\udc80" <= delimiter <= "\udcff" for delimiter in (separator, terminator)) else UTF_8
-
-
-_ONE_DAY = timedelta(days=1)
-_SEND, _VOID = "01", "04"  # TH03
-
-
-def read_header(frame: Frame, rules: CheckRules, ledger: ErrorCollector) -> Header:
-    """Return the transaction header, and report an unsupported version (F02), invalid fields (F12) and a test file (F14)."""
-    fields = [text.strip() for text in frame.first.split(frame.separator)]
-    fields += [""] * (_TH_FIELDS + 1 - len(fields))
-    # The two unused values are the segment's ID and the response ID (TH04).
-    _, version, control_number, transaction_type, _, created_on, created_time, file_type = fields[:8]
-    version = version.upper()
-    header = Header(
-        version=version,
-        control_number=control_number,
-        created_on=created_on,
-        created_time=created_time,
-        voids=transaction_type.zfill(2) == _VOID,
-        is_test=file_type.upper() == "T",
-    )
-    if version not in rules.versions:
-        accepted = ", ".join(supported for supported in VERSIONS if supported in rules.versions)
-        ledger.note(Finding("F02", "TH01", found=show_number_or_describe(version), expected=accepted), line=1)
-    for finding in (
-        *_check_transaction_type(transaction_type),
-        *_check_creation_time(header, rules),
-        *_check_file_type(file_type),
-    ):
-        ledger.note(finding, line=1)
-    if header.is_test and not ledger.failed:  # ``failed`` means that a finding has rejected the whole file.
-        ledger.note(Finding("F14", "TH07"), line=1)
-    return header
-
-
-def _check_transaction_type(code: str) -> Iterator[Finding]:
-    if code and code.zfill(2) not in (_SEND, _VOID):
-        yield Finding("F12", "TH03", found=show_code_or_describe(code), expected="01 (send) or 04 (void)")
-
-
-def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]:
-    """Check that the file's creation date (TH05) and time (TH06) are valid and not in the future."""
-    created_on = iso_date(header.created_on)
-    # In the evening, a header in UTC has tomorrow's date, whether or not its time ends with Z.
-    tomorrow = rules.today + _ONE_DAY
-    if not created_on:
-        yield Finding("F12", "TH05", found=describe_value(header.created_on), expected="a valid date, CCYYMMDD")
-    elif created_on > tomorrow.isoformat():
-        yield Finding("F12", "TH05", found="a date after today", expected="today or earlier")
-    elif rules.now is not None:
-        made_at = header.made_at(rules.now.tzinfo or UTC, received_at=rules.now)
-        if made_at is not None and made_at > rules.now + timedelta(minutes=rules.clock_minutes_ahead):
-            zone = "UTC" if header.created_time.endswith("Z") else f"the program's local time ({rules.now:%Z})"
-            yield Finding("F12.clock", "TH06", expected=zone)
-    if not is_time(header.created_time):
-        yield Finding("F12", "TH06", found=describe_value(header.created_time), expected="a time, HHMMSS or HHMM")
-
-
-def _check_file_type(code: str) -> Iterator[Finding]:
-    # Check R14 reports an empty one.
-    if code and code.upper() not in ("P", "T"):
-        yield Finding("F12", "TH07", found=show_code_or_describe(code), expected="P (production) or T (test)")

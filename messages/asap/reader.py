@@ -5,8 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterator, Sequence
 from itertools import islice
 
+from messages.asap._header import read_header
 from messages.asap.blocks import BlockReader
-from messages.asap.frame import Frame, open_frame, read_header
+from messages.asap.frame import Frame, open_frame
 from messages.asap.report import FileReport, Form
 from messages.asap.severities import CheckRules
 from messages.asap.structure import StructureChecker

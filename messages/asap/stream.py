@@ -80,7 +80,8 @@ def split_records(stream: IO[bytes]) -> Iterator[RawRecord]:
         yield from splitter.split(segments)
     if splitter.transaction is not None:
         raise Malformed(
-            f"The file ends after segment {splitter.line} without a TT segment, so it is truncated. Copy the file again."
+            f"The file ends after segment {splitter.segment_number} without a TT segment, so it is truncated. "
+            "Copy the file again."
         )
 
 
@@ -91,55 +92,76 @@ class _RecordSplitter:
         self._separator, self._terminator = frame.separator, frame.terminator
         self._escapes = Escapes(frame.separator, frame.terminator)
         self.transaction: Transaction | None = None
-        self.line = self._record_line = 0
-        self._record: list[str] = []  # The segments of the record that is being collected.
-        self._pha = self._pat = self._pha_fault = self._pat_fault = self._fault = ""
+        self.segment_number = 0
+        # The PHA and PAT segments that apply, each with the error that damages it. All are empty if there is none.
+        self._pha, self._pha_fault = "", ""
+        self._pat, self._pat_fault = "", ""
+        # The record that is being collected: its segments, the number of its DSP, and its error.
+        self._record: list[str] = []
+        self._record_line = 0
+        self._fault = ""
 
     def split(self, segments: Iterable[str]) -> Iterator[RawRecord]:
         """Yield the records that end in the next segments."""
         for segment in segments:
-            self.line += 1
+            self.segment_number += 1
             name = segment.partition(self._separator)[0]
             if self._record and name not in _ENDS_RECORD:
-                if len(self._record) == _RECORD_SEGMENTS_MAX:
-                    self._fault = self._fault or _TOO_MANY_SEGMENTS
-                    self._record.pop()  # The last segment is kept, because it may have swallowed the next patient.
                 self._record.append(segment)
-                if name not in _FOLLOWS_DSP:
-                    self._fault = self._fault or self._describe_unknown_segment()
+                if name not in _FOLLOWS_DSP or len(self._record) > _RECORD_SEGMENTS_MAX:
+                    self._reject_last_segment()
                 continue
             if self._record:
                 if not _is_zero_report(self._pat, self._separator):
                     yield self._build_record()
                 if name == "DSP" and self._has_swallowed_patient(self._record[-1]):
-                    self._pat, self._pat_fault = "", f"Segment {self.line - 1} has no terminator before the next PAT"
+                    self._pat = ""
+                    self._pat_fault = f"Segment {self.segment_number - 1} has no terminator before the next PAT"
                 self._record = []
             self._read_segment_outside_record(name, segment)
 
+    def _reject_last_segment(self) -> None:
+        """Mark the record as damaged by a segment that is unknown, or is one too many."""
+        if len(self._record) > _RECORD_SEGMENTS_MAX:
+            self._fault = self._fault or _TOO_MANY_SEGMENTS
+            del self._record[-2]  # The last segment is kept, because it may have swallowed the next patient.
+        else:
+            self._fault = self._fault or self._describe_unknown_segment()
+
     def _read_segment_outside_record(self, name: str, segment: str) -> None:
         """Start a new transaction, pharmacy, patient or record, depending on the segment."""
-        if name == "TH":
-            header = _read_header(segment, self._separator, self.line)
-            self.transaction = Transaction(header, self._separator, self._terminator)
-        elif self.transaction is None:
-            raise Malformed(f"Segment {self.line} follows the end of the transaction (TT).")
+        if self.transaction is None and name != "TH":
+            raise Malformed(f"Segment {self.segment_number} follows the end of the transaction (TT).")
         if name == "PAT":
             self._pat, self._pat_fault = segment, ""
-        elif name == "DSP" or name in _FOLLOWS_DSP:
-            # An empty segment stands in for a missing PHA or PAT.
-            self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", segment]
-            self._record_line, self._fault = self.line, self._pha_fault or self._pat_fault
-            if name != "DSP":
-                self._fault = f"Segment {self.line} does not belong to a DSP segment; a terminator may be missing"
+        elif name == "DSP":
+            self._start_record(segment, self._pha_fault or self._pat_fault)
+        elif name in _FOLLOWS_DSP:
+            fault = f"Segment {self.segment_number} does not belong to a DSP segment; a terminator may be missing"
+            self._start_record(segment, fault)
         elif name in _ENDS_RECORD:
-            self._pha = segment if name == "PHA" else ""
-            self._pat = self._pha_fault = self._pat_fault = ""
-            if name == "TT":
-                self.transaction = None
+            self._read_header_or_trailer(name, segment)
         elif self._pat:  # The segment is unknown, so it damages the patient or the pharmacy that it follows.
             self._pat_fault = self._describe_unknown_segment()
         elif self._pha:
             self._pha_fault = self._describe_unknown_segment()
+
+    def _start_record(self, segment: str, fault: str) -> None:
+        # An empty segment stands in for a missing PHA or PAT.
+        self._record = [self._pha or f"PHA{self._separator}", self._pat or f"PAT{self._separator}", segment]
+        self._record_line, self._fault = self.segment_number, fault
+
+    def _read_header_or_trailer(self, name: str, segment: str) -> None:
+        """Read TH, IS, PHA, TP or TT. Each of them ends the previous pharmacy and patient."""
+        self._pha, self._pha_fault = "", ""
+        self._pat, self._pat_fault = "", ""
+        if name == "PHA":
+            self._pha = segment
+        elif name == "TH":
+            header = _read_header(segment, self._separator, self.segment_number)
+            self.transaction = Transaction(header, self._separator, self._terminator)
+        elif name == "TT":
+            self.transaction = None
 
     def _build_record(self) -> RawRecord:
         assert self.transaction is not None
@@ -150,7 +172,7 @@ class _RecordSplitter:
         return RawRecord(self.transaction, self._record_line, text, self._fault)
 
     def _describe_unknown_segment(self) -> str:
-        return f"Segment {self.line} is unknown; a value may contain the terminator"
+        return f"Segment {self.segment_number} is unknown; a value may contain the terminator"
 
     def _has_swallowed_patient(self, segment: str) -> bool:
         """Return whether a segment runs on into a PAT. The next fill would then go to the wrong person."""

@@ -47,6 +47,11 @@ class Finding(NamedTuple):
     expected: str | int = ""
     ingredient: int | None = None
 
+    @property
+    def base_check(self) -> str:
+        """Return the check without its variant, as reports show it: R17 for ``R17.prescriber``."""
+        return self.check.partition(".")[0]
+
 
 @dataclass(frozen=True, slots=True)
 class Fault:
@@ -120,9 +125,12 @@ class FaultList:
         """Return whether such a fault would be listed."""
         if len(self._faults) < self._limit:
             return True
-        if not self._warnings or setting != "warning":
-            return bool(self._warnings)
-        return max(map(self._rank_to_drop, self._warnings)) > (check in _NEED_NO_CORRECTION, self._warnings[check] + 1)
+        if not self._warnings:  # Only a warning can be displaced.
+            return False
+        if setting != "warning":
+            return True
+        rank_if_listed = self._rank_to_drop(check, added=1)
+        return max(map(self._rank_to_drop, self._warnings)) > rank_if_listed
 
     def add(self, fault: Fault) -> Fault | None:
         """Offer a fault. Return the one that is left out as a result, which may be this one."""
@@ -134,8 +142,9 @@ class FaultList:
             self._warnings[fault.check] += 1
         return dropped
 
-    def _rank_to_drop(self, check: str) -> tuple[bool, int]:
-        return check in _NEED_NO_CORRECTION, self._warnings[check]
+    def _rank_to_drop(self, check: str, added: int = 0) -> tuple[bool, int]:
+        """Return how readily a warning of this check gives way. The greatest rank goes first."""
+        return check in _NEED_NO_CORRECTION, self._warnings[check] + added
 
     def _drop_warning(self) -> Fault:
         check = max(self._warnings, key=self._rank_to_drop)
@@ -189,7 +198,7 @@ class ErrorCollector:
 
     def lists(self, finding: Finding, pharmacy: str | None = None) -> bool:
         """Return whether there is room to list the finding, if only in the email of the given pharmacy."""
-        check, setting = finding.check.partition(".")[0], self._rules.severity(finding.check)
+        check, setting = finding.base_check, self._rules.severity(finding.check)
         if self._listed.has_room_for(check, setting):
             return True
         own = self._unlisted.get(pharmacy)
@@ -220,10 +229,9 @@ class ErrorCollector:
         self.failed = self.failed or setting == "file"
         message, ending, for_vendor = _build_messages(finding, setting, line, pharmacy, of)
         fault = Fault(
-            # Reports omit a check's variant, so R17.prescriber becomes R17. The finding's field is either a field ID, such as
-            # PRE02, or only a segment ID, such as PRE.
-            check=finding.check.partition(".")[0],
+            check=finding.base_check,
             severity=setting,
+            # The finding's field is either a field ID, such as PRE02, or only a segment ID, such as PRE.
             segment=finding.field.rstrip("0123456789") or None,
             line=line,
             field=finding.field if finding.field[-1:].isdigit() else None,
@@ -244,7 +252,7 @@ class ErrorCollector:
         """Count a warning that there is no room to list."""
         if self._rules.severity(finding.check) != "off":
             self.total += 1
-            self._unlisted_counts[pharmacy][finding.check.partition(".")[0]] += 1
+            self._unlisted_counts[pharmacy][finding.base_check] += 1
 
     def _keep_unlisted(self, fault: Fault) -> None:
         if fault.pharmacy not in self._unlisted:

@@ -29,6 +29,12 @@ _CODE_DIGITS: Final = 5
 """A value with this many digits counts as a code of fixed length, such as a ZIP code or a date."""
 _ROWS_FOR_NEVER_EMPTY: Final = 10
 """A column that is filled in this many rows, without exception, is assumed never to be empty."""
+_SHORT_ROWS_MIN: Final = 2
+_ROWS_PER_SHORT_ROW_MAX: Final = 100
+"""Two short rows, and at least one in a hundred, show that a program drops empty cells."""
+_DOUBTED_SHORT_ROWS_MIN: Final = 3
+_DOUBTED_ROWS_PER_SHORT_ROW_MAX: Final = 4
+"""It takes more if other rows do end with an empty cell."""
 
 
 class RowShapeChecker:
@@ -53,16 +59,27 @@ class RowShapeChecker:
         """Yield each row's line number, its cells, and whether it is intact. Only three blocks are in memory at a time."""
         before: list[RawRow] = []
         for block, after in pairwise(chain(_group_into_blocks(rows), [[]])):
-            verdicts = self._check_rows([*before, *block, *after])[len(before) :]
+            rows_in_view = [*before, *block, *after]
+            counts = [len(cells) for _, cells, _ in rows_in_view]
+            self._learn_shape(rows_in_view, counts)
+            verdicts = self._check_rows(rows_in_view, counts)[len(before) :]
             for (line, cells, _), is_intact in zip(block, verdicts, strict=False):
                 yield line, cells, is_intact
             before = block
 
-    def _check_rows(self, rows: Sequence[RawRow]) -> list[bool]:
-        """Return for each row whether it is intact."""
-        counts = [len(cells) for _, cells, _ in rows]
-        self._full_width = self._full_width or self._infer_full_width(rows)
-        if set(counts) == {self._full_width} == {self._named_width}:
+    def _learn_shape(self, rows: Sequence[RawRow], counts: Sequence[int]) -> None:
+        """Infer what is normal for this file. What has been learned holds for all later rows."""
+        if not self._full_width:
+            self._full_width = self._infer_full_width(rows)
+        if not self._drops_cells and not self._are_all_complete(counts):
+            self._drops_cells = self._has_many_short_rows(rows, counts)
+
+    def _are_all_complete(self, counts: Sequence[int]) -> bool:
+        return self._full_width == self._named_width and counts.count(self._full_width) == len(counts)
+
+    def _check_rows(self, rows: Sequence[RawRow], counts: Sequence[int]) -> list[bool]:
+        """Return for each row whether it is intact. ``counts`` has the number of cells in each."""
+        if self._are_all_complete(counts):
             intact = [True] * len(rows)
         else:
             intact = self._check_cell_counts(rows, counts)
@@ -88,7 +105,6 @@ class RowShapeChecker:
 
     def _check_cell_counts(self, rows: Sequence[RawRow], counts: Sequence[int]) -> list[bool]:
         """Return for each row whether its number of cells is normal for this file."""
-        self._drops_cells = self._drops_cells or self._has_many_short_rows(rows, counts)
         intact = []
         for index, (_, cells, _) in enumerate(rows):
             if len(cells) == self._full_width:
@@ -109,10 +125,10 @@ class RowShapeChecker:
         other_counts = (count for index, count in enumerate(counts) if index not in halves)
         short_rows = sum(self._width_min <= count < self._full_width for count in other_counts)
         keeps_some_empty_cells = any(len(cells) == self._full_width and not cells[-1].strip() for _, cells, _ in rows)
-        if keeps_some_empty_cells:  # This speaks against dropping, so more evidence is needed.
-            return short_rows >= max(3, len(rows) / 4)
-        # Otherwise 1% of the rows suffice, but at least two of them, or half of the rows of a very short file.
-        return short_rows >= min(len(rows) / 2, max(2, len(rows) / 100))
+        if keeps_some_empty_cells:
+            return short_rows >= max(_DOUBTED_SHORT_ROWS_MIN, len(rows) / _DOUBTED_ROWS_PER_SHORT_ROW_MAX)
+        are_half_of_file = short_rows >= len(rows) / 2  # This matters only in a very short file.
+        return are_half_of_file or short_rows >= max(_SHORT_ROWS_MIN, len(rows) / _ROWS_PER_SHORT_ROW_MAX)
 
     def _find_split_rows(self, rows: Sequence[RawRow], intact: Sequence[bool]) -> list[int]:
         """Return the indexes of rows that may look intact, but are the other half of an adjacent fragment."""
@@ -176,6 +192,13 @@ def _is_truncated(rows: Sequence[RawRow], full_width: int) -> bool:
         return False
     if not last_value:
         return len(column) >= _ROWS_FOR_NEVER_EMPTY
-    values = list(filter(None, column))
-    are_codes = len(set(map(len, values))) == 1 and all(sum(map(str.isdigit, text)) >= _CODE_DIGITS for text in values)
-    return any(text.startswith(last_value) for text in values) or (are_codes and len(last_value) < len(values[0]))
+    earlier_values = list(filter(None, column))
+    is_prefix = any(value.startswith(last_value) for value in earlier_values)
+    return is_prefix or _is_shortened_code(last_value, earlier_values)
+
+
+def _is_shortened_code(value: str, earlier_values: Sequence[str]) -> bool:
+    """Return whether the earlier values are codes of one length, such as 06103 and 06511, and this one is shorter."""
+    lengths = set(map(len, earlier_values))
+    are_codes = len(lengths) == 1 and all(sum(map(str.isdigit, text)) >= _CODE_DIGITS for text in earlier_values)
+    return are_codes and len(value) < min(lengths)

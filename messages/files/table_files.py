@@ -63,30 +63,39 @@ def open_parts(file: IO[bytes], limits: ArchiveLimits, *, with_hidden: bool = Fa
             # The members are the files of a ZIP archive. A plain or gzip file is a single member without a name.
             streams = [(member.name, member.stream) for member in stack.enter_context(open_members(file, limits))]
         workbooks = [stream for _, stream in streams if is_workbook(stream)]
-        parts, others = [], []
+        candidates: list[Part] = []  # The text files and visible sheets.
+        skippable: list[Part] = []  # The hidden sheets, and files of other types.
         for name, stream in streams:
             path = PurePosixPath(name.lower())
             if stream in workbooks:
-                prefix = f"{name}, " if name else ""
                 # The size limits are divided equally among the workbooks of an archive.
-                worksheets = stack.enter_context(open_worksheets(stream, limits, workbook_count=len(workbooks)))
-                for title, lines, is_hidden in worksheets:
-                    sheet = Part(f"{prefix}sheet {title}", lines, may_be_other=True, is_sheet=True)
-                    if not is_hidden:
-                        parts.append(sheet)
-                    elif with_hidden:
-                        others.append(replace(sheet, name=f"{prefix}hidden sheet {title}", is_hidden=True))
+                sheets = stack.enter_context(_open_sheets(name, stream, limits, workbook_count=len(workbooks)))
+                candidates += [sheet for sheet in sheets if not sheet.is_hidden]
+                skippable += [sheet for sheet in sheets if sheet.is_hidden and with_hidden]
             elif path.stem == "readme":
                 continue
             elif path.suffix in _TABLE_SUFFIXES:
-                parts.append(Part(name, stack.enter_context(closing(read_lines(stream)))))
+                candidates.append(Part(name, stack.enter_context(closing(read_lines(stream)))))
             else:
-                others.append(Part(name, iter(()), may_be_other=True))
-        if not parts:
+                skippable.append(Part(name, iter(()), may_be_other=True))
+        if not candidates:
             raise Malformed(
                 "The file contains no table: it has no .txt or .csv file, and no visible sheet with any text."
             )
-        yield parts + others
+        yield candidates + skippable
+
+
+@contextmanager
+def _open_sheets(name: str, workbook: IO[bytes], limits: ArchiveLimits, *, workbook_count: int) -> Iterator[list[Part]]:
+    prefix = f"{name}, " if name else ""
+    with open_worksheets(workbook, limits, workbook_count=workbook_count) as worksheets:
+        sheets = []
+        for title, lines, is_hidden in worksheets:
+            label = "hidden sheet" if is_hidden else "sheet"
+            sheets.append(
+                Part(f"{prefix}{label} {title}", lines, may_be_other=True, is_sheet=True, is_hidden=is_hidden)
+            )
+        yield sheets
 
 
 @contextmanager
@@ -154,13 +163,23 @@ def _read_header(part: Part, layouts: Sequence[Layout]) -> Table | _NonTable:
 
 def _has_rows(first_lines: Sequence[str], separator: str, layout: Layout) -> bool:
     """Return whether these lines look like a continuation of the table, rather than notes or an unrelated table."""
-    filled_rows = ([text for cell in line.split(separator) if (text := cell.strip('" \r\n'))] for line in first_lines)
-    wide_rows = [cells for cells in filled_rows if len(cells) >= max(len(layout.required) - 1, _ROW_CELLS_MIN)]
-    if not wide_rows or len(wide_rows) < len(first_lines) / 2:
+    cells_min = max(len(layout.required) - 1, _ROW_CELLS_MIN)
+    rows = (_split_filled_cells(line, separator) for line in first_lines)
+    wide_rows = [cells for cells in rows if len(cells) >= cells_min]
+    is_mostly_wide = bool(wide_rows) and len(wide_rows) >= len(first_lines) / 2
+    if not is_mostly_wide:
         return False
-    if any(map(_DATA_VALUE.search, wide_rows[0])):
-        return True
-    # The first row is a header. It counts if it lacks only one of the required columns.
+    starts_with_data = any(map(_DATA_VALUE.search, wide_rows[0]))
+    return starts_with_data or _nearly_matches_header(first_lines, layout)
+
+
+def _split_filled_cells(line: str, separator: str) -> list[str]:
+    texts = (cell.strip('" \r\n') for cell in line.split(separator))
+    return [text for text in texts if text]
+
+
+def _nearly_matches_header(first_lines: Sequence[str], layout: Layout) -> bool:
+    """Return whether the lines have a header that lacks only one of the required columns."""
     lacking_one = combinations(layout.required, max(len(layout.required) - 1, 1))
     with suppress(Permanent):
         Table(first_lines, [replace(layout, required=required) for required in lacking_one])

@@ -95,9 +95,11 @@ class Table:
         for column, name in zip(self.layout.columns, layout_names, strict=True):
             if names.count(name) > 1:
                 raise build_cell_error(header.line, "header", f"has the column {column} twice")
-        # An absent column points just past the row's end.
-        self._column_indexes = [names.index(name) if name in names else self.width for name in layout_names]
-        required_indexes = self._column_indexes[: len(self.layout.required)]
+        # For each column that the table has: its position in the layout, and its index in the file's rows.
+        self._present_columns = [
+            (position, names.index(name)) for position, name in enumerate(layout_names) if name in names
+        ]
+        required_indexes = [names.index(_normalize_name(column)) for column in self.layout.required]
         self._shape = RowShapeChecker(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
         self._is_sheet, self.separator = is_sheet, header.separator
         self.absent = tuple(column for column in self.layout.optional if _normalize_name(column) not in names)
@@ -105,24 +107,21 @@ class Table:
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that have any text."""
-        width, rows = self.width, self._read_data_rows()
+        width, present_columns = self.width, self._present_columns
         # Most columns of a large layout are absent, so only the others are copied for each row.
-        present = [(position, index) for position, index in enumerate(self._column_indexes) if index < width]
-        empty_row = [""] * len(self._column_indexes)
-        if self._is_sheet:
-            # A row of a sheet is damaged only if it has text after the last named column.
-            checked_rows: Iterator[tuple[int, list[str], bool]] = (
-                (line, cells, not self._shape.has_surplus(cells)) for line, cells, _ in rows
-            )
-        else:
-            # This compares each row with its neighbors, and adds whether the row is intact.
-            checked_rows = self._shape.judged(rows)
-        for line, cells, is_whole in checked_rows:
+        empty_row = [""] * len(self.layout.columns)
+        for line, cells, is_whole in self._check_shapes(self._read_data_rows()):
             padded = cells + [""] * (width - len(cells))
             ordered = empty_row.copy()
-            for position, index in present:
+            for position, index in present_columns:
                 ordered[position] = padded[index].strip()
             yield Row(line, ordered, is_whole)
+
+    def _check_shapes(self, rows: Iterator[RawRow]) -> Iterator[tuple[int, list[str], bool]]:
+        """Return each row's line number, its cells, and whether it is intact."""
+        if self._is_sheet:  # A row of a sheet is damaged only if it has text after the last named column.
+            return ((line, cells, not self._shape.has_surplus(cells)) for line, cells, _ in rows)
+        return self._shape.judged(rows)
 
     def _read_data_rows(self) -> Iterator[RawRow]:
         rows = self._read_single_line_rows() if self.layout.is_row_a_line else self._read_csv_rows()
@@ -141,11 +140,7 @@ class Table:
             yield row
 
     def _read_csv_rows(self) -> Iterator[RawRow]:
-        """Yield rows in which a quoted value may span lines. An unclosed quote is an error, because it hides rows.
-
-        Each row is a tuple of its first line number, its cells, and how it ends: with a line break, with the end of the file
-        ("none"), or inside a quoted value.
-        """
+        """Yield rows in which a quoted value may span lines. An unclosed quote is an error, because it hides rows."""
         ending: Ending = "line_break"
 
         def lines() -> Iterator[str]:
@@ -189,7 +184,9 @@ class Table:
             cells = text.rstrip("\r\n").split(separator)
             if '"' in text:
                 quoted = _parse_line(text, separator)
-                if quoted and (len(quoted) == self.width or len(cells) != self.width):
+                # If only the plain split gives the header's width, the quotation marks are part of the text.
+                are_quotes_literal = len(cells) == self.width != len(quoted)
+                if quoted and not are_quotes_literal:
                     cells = quoted
             ending = self._classify_ending(text)
             if len(cells) < self.width and ending == "none" and _may_be_row(text):

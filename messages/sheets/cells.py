@@ -11,10 +11,11 @@ from typing import Final
 
 from messages.values.typed import MONTH_NUMBERS, read_date
 
-_ROUNDED: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
+_SCIENTIFIC_NOTATION: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")
 _TIME: Final = re.compile(
-    r"[ T](\d{1,2})[:.](\d\d)(?:[:.](\d\d)(?:[.:,](?P<fraction>\d+))?)? ?(?P<am_pm>[AP]M)?"
+    r"[ T](?P<hour>\d{1,2})[:.](?P<minute>\d\d)(?:[:.](?P<second>\d\d)(?:[.:,](?P<fraction>\d+))?)?"
+    r" ?(?P<am_pm>[AP]M)?"
     r"(?: ?(?P<zone>Z|UTC|[-+]\d\d(?::?\d\d)?))?$",
     re.IGNORECASE,
 )
@@ -55,7 +56,7 @@ def format_cell(value: object) -> str:
 
 def parse_text(text: str) -> str:
     """Return the text on one line. Refuse a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
-    if _ROUNDED.fullmatch(text):
+    if _SCIENTIFIC_NOTATION.fullmatch(text):
         raise ValueError(ROUNDED)
     return _BREAKS.sub(" ", text)
 
@@ -109,11 +110,11 @@ class DateParser:
 
     def parse_date(self, text: str) -> date:
         """Parse a date. A two-digit year is the one nearest to today, because an expiration date can be in the future."""
-        return self._read_date(text, latest=None)
+        return self._parse_local_date(text, latest=None)
 
     def parse_birth_date(self, text: str) -> date:
         """Parse a date of birth. A two-digit year is never read as a future date."""
-        return self._read_date(text, latest=self.today)
+        return self._parse_local_date(text, latest=self.today)
 
     def parse_iso_birth_date(self, text: str) -> str:
         """Return a date of birth in ISO 8601."""
@@ -131,7 +132,7 @@ class DateParser:
                 parsed = datetime.fromisoformat(text)
             else:
                 parsed = datetime.combine(
-                    self._read_date_portion(text, time_match, latest=None), _parse_time(time_match)
+                    self._parse_date_portion(text, time_match, latest=None), _parse_time(time_match)
                 )
             if not parsed.tzinfo:
                 parsed = parsed.replace(tzinfo=self.zone)
@@ -139,9 +140,9 @@ class DateParser:
         except (ValueError, OverflowError):
             raise ValueError("must be a date with or without a time, like 2026-01-31 14:30") from None
 
-    def _read_date(self, text: str, latest: date | None) -> date:
+    def _parse_local_date(self, text: str, latest: date | None) -> date:
         time_match = _TIME.search(text)
-        day = self._read_date_portion(text, time_match, latest)
+        day = self._parse_date_portion(text, time_match, latest)
         if time_match is None or not time_match["zone"]:
             return day
         try:
@@ -151,19 +152,26 @@ class DateParser:
         except (ValueError, OverflowError):
             raise ValueError("has an invalid time") from None
 
-    def _read_date_portion(self, text: str, time_match: re.Match[str] | None, latest: date | None) -> date:
-        """Parse the text before the time. A two-digit year gets the latest century that is not after ``latest``."""
+    def _parse_date_portion(self, text: str, time_match: re.Match[str] | None, latest: date | None) -> date:
+        """Parse the text before the time. A two-digit year is never after ``latest``, if that is given."""
         text = text[: time_match.start()].rstrip() if time_match else text
         if day := _parse_named_month_date(text):
             return day
-        day = _parse_date(text, self.day_format)
-        if "%y" not in self.day_format or _ISO_DAY.fullmatch(text):
+        day = _parse_numeric_date(text, self.day_format)
+        has_two_digit_year = "%y" in self.day_format and not _ISO_DAY.fullmatch(text)
+        if not has_two_digit_year:
             return day
-        if latest is None and f"{day:%y%m%d}" == "991231":
+        if latest is not None:
+            return _resolve_century(day, latest)
+        if f"{day:%y%m%d}" == "991231":
             raise ValueError('could mean 1999 or "no end date". Specify which under [values] in the --columns file')
-        latest = latest or date(self.today.year + _YEARS_AHEAD, 12, 31)
-        year = latest.year - (latest.year - day.year) % 100
-        return day.replace(year=year if day.replace(year=year) <= latest else year - 100)
+        return _resolve_century(day, latest=date(self.today.year + _YEARS_AHEAD, 12, 31))
+
+
+def _resolve_century(day: date, latest: date) -> date:
+    """Move a date to the last century in which it is not after ``latest``."""
+    year = latest.year - (latest.year - day.year) % 100
+    return day.replace(year=year if day.replace(year=year) <= latest else year - 100)
 
 
 @lru_cache(maxsize=4096)
@@ -180,7 +188,7 @@ def _parse_named_month_date(text: str) -> date | None:
 
 
 @lru_cache(maxsize=4096)
-def _parse_date(text: str, day_format: str) -> date:
+def _parse_numeric_date(text: str, day_format: str) -> date:
     if not day_format or _ISO_DAY.fullmatch(text):
         return read_date(text)
     try:
@@ -192,12 +200,12 @@ def _parse_date(text: str, day_format: str) -> date:
 def _parse_time(time_match: re.Match[str] | None) -> time:
     if time_match is None:
         return time()
-    hour = int(time_match[1])
+    hour = int(time_match["hour"])
     if time_match["am_pm"]:
         if not 1 <= hour <= 12:
             raise ValueError
         hour = hour % 12 + (12 if time_match["am_pm"].upper() == "PM" else 0)
-    parsed = time(hour, int(time_match[2]), int(time_match[3] or 0))
+    parsed = time(hour, int(time_match["minute"]), int(time_match["second"] or 0))
     if not time_match["zone"]:
         return parsed
     # Exports write a zone, and their timestamps must round-trip exactly.

@@ -26,6 +26,7 @@ from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_ce
 
 Reader = Callable[[str], object]
 """Converts the text of a nonempty cell to a JSON value. It raises ``ValueError``, without quoting the text."""
+_INVALID_ROW = "The row is not valid."
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,22 +126,22 @@ class RowReader:
         document, cell_faults = self._parse_cells(texts)
         dropped = [fault for fault in cell_faults if self._can_drop_cell(fault, document)]
         faults = [fault for fault in cell_faults if fault not in dropped]
-        # ``split`` changes the document in place: it separates the cells that hold several values.
-        warnings = list(self._sheet.split(document))
+        split_warnings = list(self._sheet.split(document))  # This changes the document.
+        row = self._validate(document, faults)
+        dropped += list_dropped_cells(row)  # The cells that the model itself dropped.
+        return row, [*split_warnings, *map(build_dropped_cell_warning, dropped)]
+
+    def _validate(self, document: dict[Any, Any], cell_faults: Sequence[FieldFault]) -> BaseModel:
+        """Return the row, or raise ``Invalid`` with the errors of its cells and those that its model finds."""
         body = to_json(_convert_indexes_to_lists(document) if self._sheet.repeats else document)
         try:
             row = self._sheet.row.model_validate_json(body)
         except ValidationError:
-            # An unparsable cell is also missing from the document. Skip the errors that merely follow from that.
-            reported_fields = {fault.field for fault in faults}
-            for fault in self._describe_errors(body):
-                is_about_whole_row = not fault.field
-                if fault.field not in reported_fields and not (is_about_whole_row and reported_fields):
-                    faults.append(fault)
-        if faults:
-            raise Invalid("The row is not valid.", faults=tuple(faults))
-        dropped += list_dropped_cells(row)  # The cells that the model itself dropped.
-        return row, [*warnings, *map(build_dropped_cell_warning, dropped)]
+            model_faults = _omit_consequences(self._describe_errors(body), cell_faults)
+            raise Invalid(_INVALID_ROW, faults=(*cell_faults, *model_faults)) from None
+        if cell_faults:
+            raise Invalid(_INVALID_ROW, faults=tuple(cell_faults))
+        return row
 
     def _parse_cells(self, texts: Sequence[str]) -> tuple[dict[Any, Any], list[FieldFault]]:
         """Return the row as nested dictionaries, and an error for each cell that could not be parsed."""
@@ -181,6 +182,14 @@ class RowReader:
                 for fault in error.faults
             ]
         raise AssertionError("A batch has accepted a row that its model refuses.")
+
+
+def _omit_consequences(model_faults: Sequence[FieldFault], cell_faults: Sequence[FieldFault]) -> Sequence[FieldFault]:
+    """Omit the errors that may only follow from the absence of unparsable cells: theirs, and those of the whole row."""
+    if not cell_faults:
+        return model_faults
+    reported_fields = {fault.field for fault in cell_faults}
+    return [fault for fault in model_faults if fault.field and fault.field not in reported_fields]
 
 
 def _choose_reader(column: Column, calendar: DateParser) -> Reader:

@@ -13,10 +13,10 @@ from typing import Any, Final
 from pydantic import TypeAdapter
 
 from messages.credential import IN_RENEWAL
-from messages.dispenser import WEEKDAYS
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers, ImportLicenses, ImportReviews
 from messages.message import Email, PrescriberDea
+from messages.sheets._weekdays import parse_weekdays
 from messages.sheets.cells import LOST_ZEROS, parse_identifier, parse_text
 from messages.sheets.sheet import Sheet
 from messages.values.identifiers import NCPDP_LENGTH, is_digits
@@ -30,31 +30,28 @@ _BETWEEN_DEA_NUMBERS: Final = re.compile(
     r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6}|[A-Z][0-8][ -]?[0-9]{7})", re.IGNORECASE
 )
 """A space may also stand inside a number or before its suffix, so it separates only where another number begins."""
-_NO_CLOSED_WEEKDAYS: Final = frozenset({"none", "never", "no", "open daily", "open every day", "open 7 days"})
-_WEEKDAY_RANGE_SIGN: Final = re.compile(r" ?[-–—] ?| (?:to|through|thru) ")
-_WEEKDAY_FILLERS: Final = frozenset({"and", "closed", "on", "every", "only"})
 
 
-def ncpdp(text: str) -> str:
+def parse_ncpdp(text: str) -> str:
     """Return a pharmacy's NCPDP number, unless it has lost its leading zeros. Connecticut's begin with 07."""
     if is_digits(parse_text(text)) and len(text) < NCPDP_LENGTH:
         raise ValueError(LOST_ZEROS)
     return text
 
 
-def zip_code(text: str) -> str:
+def parse_zip_code(text: str) -> str:
     """Return a ZIP code, unless it has lost its leading zeros. New England's begin with 0."""
     if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", parse_text(text)):
         raise ValueError(LOST_ZEROS)
     return text
 
 
-def gender(text: str) -> str:
+def parse_gender(text: str) -> str:
     """Return the ASAP code for a sex that is given as a code or a word."""
     return sex_code(text).upper()
 
 
-def species(text: str) -> str:
+def parse_species(text: str) -> str:
     """Return the ASAP code for a species that is given as a code or a word. The default is 01 (human)."""
     if (code := species_code(text)) is None:
         raise ValueError(UNKNOWN_SPECIES)
@@ -66,75 +63,43 @@ def _parse_license_status(text: str) -> str:
     return IN_RENEWAL if normalize_identifier(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
 
 
-def _parse_weekdays(text: str) -> list[str]:
-    """Return the days of a list such as ``Sat/Sun``, ``Sat-Mon`` or ``Weekends``. Any other word stays, and is invalid."""
-    text = " ".join(text.casefold().replace(".", " ").split())
-    if text in _NO_CLOSED_WEEKDAYS:
-        return []
-    entries = re.findall(r"[^\s;,/&+]+", _WEEKDAY_RANGE_SIGN.sub("-", text))
-    days = [day for entry in entries if entry not in _WEEKDAY_FILLERS for day in _expand_weekdays(entry)]
-    return list(dict.fromkeys(days)) or [text]  # "Closed" alone does not mean that no day is closed.
-
-
-def _expand_weekdays(entry: str) -> list[str]:
-    """Return the days of one entry. A range may continue into the next week."""
-    if entry in ("weekend", "weekends"):
-        return ["saturday", "sunday"]
-    ends = [_find_weekday(word) for word in entry.split("-")]
-    first, last = ends[0], ends[-1]
-    if first is None or last is None or len(ends) > 2:
-        return [entry]
-    return [WEEKDAYS[(first + step) % 7] for step in range((last - first) % 7 + 1)]
-
-
-def _find_weekday(word: str) -> int | None:
-    """Return the number of the day that a word such as ``su``, ``weds`` or ``mondays`` names."""
-    for name in (word, word.removesuffix("s")):
-        for number, weekday in enumerate(WEEKDAYS):
-            if len(name) >= 2 and weekday.startswith(name):
-                return number
-    return None
-
-
 def _filter_valid(texts: Iterable[str], adapter: TypeAdapter[str]) -> Iterator[str]:
     for text in texts:
         with suppress(ValueError):
             yield adapter.validate_python(text)
 
 
-def _keep_first_email(cells: dict[str, Any]) -> Iterator[FieldFault]:
-    """Reduce the contact's email cell to its first valid address, and yield a warning if that changes it."""
+def _keep_first_email(cells: dict[str, Any]) -> list[FieldFault]:
+    """Reduce the contact's email cell to its first valid address. Return a warning if that changes it."""
     cell = cells.get("contact_email", "")
     # A single address is never cut, because the rest of "main street@example.org" is somebody else's.
     texts = _BETWEEN_ADDRESSES.split(cell) if cell.count("@") > 1 else re.split("[;,<>]", cell)
     address = next(_filter_valid(texts, _EMAIL), cell)
-    if address != cell:
-        cells["contact_email"] = address
-        yield FieldFault(
-            field="contact_email",
-            code="understood",
-            text="contains more than a single email address. Only the first address was imported",
-        )
+    if address == cell:
+        return []
+    cells["contact_email"] = address
+    warning = "contains more than a single email address. Only the first address was imported"
+    return [FieldFault(field="contact_email", code="understood", text=warning)]
 
 
-def _split_dea_numbers(cells: dict[str, Any]) -> Iterator[FieldFault]:
-    """Move all but the first DEA number of a cell to the additional numbers. Yield a warning if any is invalid."""
+def _split_dea_numbers(cells: dict[str, Any]) -> list[FieldFault]:
+    """Move all but the first DEA number of a cell to the additional numbers. Return a warning if any is invalid."""
     texts = [text for text in _BETWEEN_DEA_NUMBERS.split(cells.get("dea_number", "")) if text.strip()]
-    if len(texts) > 1 and (numbers := list(_filter_valid(texts, _DEA))):
-        cells["dea_number"], *further = dict.fromkeys([*numbers, *cells.get("further_dea_numbers", ())])
-        cells["further_dea_numbers"] = further
-        if len(numbers) < len(texts):
-            yield FieldFault(
-                field="dea_number",
-                code="understood",
-                text="contains text other than valid DEA numbers. Only the valid numbers were imported",
-            )
+    numbers = list(_filter_valid(texts, _DEA)) if len(texts) > 1 else []
+    if not numbers:
+        return []
+    cells["dea_number"], *further = dict.fromkeys([*numbers, *cells.get("further_dea_numbers", ())])
+    cells["further_dea_numbers"] = further
+    if len(numbers) == len(texts):
+        return []
+    warning = "contains text other than valid DEA numbers. Only the valid numbers were imported"
+    return [FieldFault(field="dea_number", code="understood", text=warning)]
 
 
 DISPENSERS: Final = Sheet(
     name="dispensers",
     batch=ImportDispensers,
-    readers={"ncpdp": ncpdp, "npi": parse_identifier, "closed_weekdays": _parse_weekdays},
+    readers={"ncpdp": parse_ncpdp, "npi": parse_identifier, "closed_weekdays": parse_weekdays},
     split=_keep_first_email,
 )
 LICENSES: Final = Sheet(
@@ -147,7 +112,7 @@ LICENSES: Final = Sheet(
 ACCOUNTS: Final = Sheet(
     name="accounts",
     batch=ImportAccounts,
-    readers={"ncpdp": ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
+    readers={"ncpdp": parse_ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
     first=("account_id", "email", "role", "state", "approved_on"),
     split=_split_dea_numbers,
 )
@@ -155,5 +120,5 @@ DELEGATES: Final = Sheet(name="delegates", batch=ImportDelegates)
 REVIEWS: Final = Sheet(
     name="reviews",
     batch=ImportReviews,
-    readers={"patient.zip": zip_code, "patient.gender": gender, "patient.species": species},
+    readers={"patient.zip": parse_zip_code, "patient.gender": parse_gender, "patient.species": parse_species},
 )

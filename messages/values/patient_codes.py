@@ -8,24 +8,39 @@ from typing import Final
 
 UNKNOWN_SPECIES: Final = "must be 01 (human), 02 (animal), a common term such as Human or Canine, or empty"
 
-_WORD: Final = re.compile(r"^-[0-9]+|non[ -]?human|[^\W_]+")
-_SPECIES: Final = {
-    word: code
-    for code, words in (
-        ("01", "1 01 h human humans person people homo sapiens"),
-        (
-            "02",
-            "2 02 v vet veterinary veterinarian animal animals pet nonhuman non-human dog canine k9 puppy cat feline kitten "
-            "horse equine pony donkey cow cattle bovine pig swine porcine sheep ovine goat caprine llama alpaca camelid "
-            "livestock bird avian parrot chicken poultry rabbit lagomorph ferret rodent rat mouse hamster guinea reptile "
-            "snake lizard turtle amphibian fish exotic wildlife",
-        ),
-    )
-    for word in words.split()
-} | {"non human": "02"}
+_HUMAN: Final = "01"
+_ANIMAL: Final = "02"
+_NO_SPECIES: Final = ""
+
+_NEGATIVE_NUMBER: Final = r"^-[0-9]+"  # The sign is kept, so that a placeholder such as -1 is not read as the code 1.
+_NONHUMAN: Final = r"non[ -]?human"  # It must stay one word, or its second half would mean a person.
+_WORD: Final = re.compile(rf"{_NEGATIVE_NUMBER}|{_NONHUMAN}|[^\W_]+")
+_HUMAN_WORDS: Final = "1 01 h human humans person people homo sapiens".split()
+_ANIMAL_WORDS: Final = (
+    "2 02 v vet veterinary veterinarian animal animals pet nonhuman non-human dog canine k9 puppy cat feline kitten "
+    "horse equine pony donkey cow cattle bovine pig swine porcine sheep ovine goat caprine llama alpaca camelid "
+    "livestock bird avian parrot chicken poultry rabbit lagomorph ferret rodent rat mouse hamster guinea reptile "
+    "snake lizard turtle amphibian fish exotic wildlife"
+).split()
+_SPECIES: Final = dict.fromkeys(_HUMAN_WORDS, _HUMAN) | dict.fromkeys([*_ANIMAL_WORDS, "non human"], _ANIMAL)
 _QUALIFIERS: Final = frozenset({"patient", "small", "large", "domestic", "companion", "farm"})
+"""These words say nothing about the species, as in "small animal"."""
+_SQL_NULL: Final = r"\N".casefold()  # The exports of PostgreSQL and MySQL write it.
 _NOT_GIVEN: Final = frozenset(
-    {"", "\\n", "na", "nan", "null", "none", "blank", "unk", "unknown", "unspecified", "notspecified", "notapplicable"}
+    {
+        "",
+        _SQL_NULL,
+        "na",
+        "nan",
+        "null",
+        "none",
+        "blank",
+        "unk",
+        "unknown",
+        "unspecified",
+        "notspecified",
+        "notapplicable",
+    }
 )
 _SEXES: Final = {
     word: code
@@ -48,8 +63,9 @@ def species_code(text: str) -> str | None:
     """
     folded = text.strip().casefold()
     words = _WORD.findall(folded)
-    if folded in _NOT_GIVEN or "".join(words) in _NOT_GIVEN:
-        return ""
+    without_punctuation = "".join(words)  # This recognizes "N/A" and "not specified".
+    if folded in _NOT_GIVEN or without_punctuation in _NOT_GIVEN:
+        return _NO_SPECIES
     codes = {_SPECIES.get(word) for word in words if word not in _QUALIFIERS}
     return codes.pop() if len(codes) == 1 else None
 
