@@ -333,7 +333,10 @@ def show_number_or_describe(value: str) -> str:
 
 def sanitize_identifier(value: str) -> str | None:
     """Return an identifier for a report: control characters replaced, at most 40 characters, None if empty."""
-    return "".join(character if character.isprintable() else "?" for character in value[:40]) or None
+    shortened = value[:40]
+    if shortened.isprintable():  # This is nearly always so, and every error calls this function.
+        return shortened or None
+    return "".join(character if character.isprintable() else "?" for character in shortened)
 
 
 def pharmacy_label(dea: str, ncpdp: str, npi: str) -> str | None:

@@ -158,7 +158,7 @@ async def test_a_supply_ends_with_the_revision(clinic, on, section):
     view = build_view(report)
     (lane,) = view.lanes
     ends_on = view.active[0].until if section == "Active today" else view.last_supply_on
-    assert ends_on == lane.until == day(on + 6)
+    assert ends_on == lane.last_supply_end == day(on + 6)
     assert [(title, len(rows)) for title, rows in view.groups] == [(section, 2)]
     assert not says(report, r"through Jul")
 

@@ -7,7 +7,7 @@ carry warnings and remarks.
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from pydantic import JsonValue
 
@@ -46,19 +46,27 @@ from workers.patient_report.gaps import (
 from workers.patient_report.wording import attribute_label, describe_comparison, format_number
 
 _OTHER_STATES_NOTE: Final = "Other states were not searched."
+
+
+class _IssueType(NamedTuple):
+    severity: str
+    code: str
+    pmix_status: str | None
+
+
 _ISSUES: Final = {
-    "complete": ("information", "informational", "complete"),
-    "choose": ("warning", "multiple-matches", "deferred"),
-    "no-data": ("information", "informational", "no-data"),
-    "disallowed": ("error", "forbidden", "disallowed"),
-    "deferred": ("information", "informational", "deferred"),
-    "error": ("error", "exception", "error"),
-    "remark": ("information", "informational", ""),
-    "incomplete": ("warning", "incomplete", "error"),
-    "timeout": ("error", "timeout", "error"),
-    "throttled": ("error", "throttled", "error"),
+    "complete": _IssueType("information", "informational", "complete"),
+    "choose": _IssueType("warning", "multiple-matches", "deferred"),
+    "no-data": _IssueType("information", "informational", "no-data"),
+    "disallowed": _IssueType("error", "forbidden", "disallowed"),
+    "deferred": _IssueType("information", "informational", "deferred"),
+    "error": _IssueType("error", "exception", "error"),
+    "remark": _IssueType("information", "informational", None),
+    "incomplete": _IssueType("warning", "incomplete", "error"),
+    "timeout": _IssueType("error", "timeout", "error"),
+    "throttled": _IssueType("error", "throttled", "error"),
 }
-"""For each outcome: the severity, the type of the issue, and the PMIX status."""
+"""The issue for each outcome. A remark has no PMIX status, so it does not claim that a report is complete."""
 _DISTINGUISHING_FIELDS: Final = {
     "animal_name": "the animal's name",
     "middle_name": "the middle name",
@@ -68,7 +76,7 @@ _DISTINGUISHING_FIELDS: Final = {
 """The fields in which possible patients may differ, each with what the client must send to select one of them."""
 
 
-def issue(outcome: str, text: str) -> Json:
+def build_issue(outcome: str, text: str) -> Json:
     """Return one issue of an OperationOutcome."""
     severity, code, status = _ISSUES[outcome]
     details: Json = {"coding": [build_coding(f"{PMIX_CODES}StatusCode", status)]} if status else {}
@@ -77,7 +85,7 @@ def issue(outcome: str, text: str) -> Json:
 
 def build_outcome_response(outcome: str, text: str) -> Json:
     """Return an answer without any history."""
-    return {"resourceType": "Parameters", "parameter": [_outcome_parameter([issue(outcome, text)])]}
+    return {"resourceType": "Parameters", "parameter": [_outcome_parameter([build_issue(outcome, text)])]}
 
 
 def build_parameters_response(
@@ -102,17 +110,17 @@ def build_parameters_response(
 
 def _explain_missing_report(answer: HistoryAnswer, link: str) -> list[Json]:
     """Explain why there is no report. If several patients match, their drugs must not be shown (rule 83)."""
-    pending_issues = [issue("incomplete", answer.text or "")] if answer.complete_to else []
+    pending_issues = [build_issue("incomplete", answer.text or "")] if answer.complete_to else []
     if answer.outcome == "choose":
-        outcome = _outcome_parameter([issue("choose", _ask_for_choice(answer.persons, link)), *pending_issues])
+        outcome = _outcome_parameter([build_issue("choose", _ask_for_choice(answer.persons, link)), *pending_issues])
         return [{"name": "pdmp-history-link", "valueUrl": link}, outcome] if link else [outcome]
     text = answer.text or "No patient report is available."
     if answer.outcome != "no-data":
-        issues = [issue(answer.outcome, text)]
+        issues = [build_issue(answer.outcome, text)]
     elif pending_issues:
-        issues = [*pending_issues, issue("remark", _OTHER_STATES_NOTE)]
+        issues = [*pending_issues, build_issue("remark", _OTHER_STATES_NOTE)]
     else:
-        issues = [issue("no-data", f"{text} {_OTHER_STATES_NOTE}")]
+        issues = [build_issue("no-data", f"{text} {_OTHER_STATES_NOTE}")]
     return [_outcome_parameter(issues)]
 
 
@@ -156,41 +164,33 @@ def _advise_on_search(persons: Sequence[ListedPerson]) -> str:
 
 def _report_parameters(report: HistoryReport, listed_persons: Sequence[ListedPerson], source: str) -> list[Json]:
     """Return the Bundle and the outcome. If there is a warning, no issue has the status "complete" or "no-data"."""
-    period = report.period
-    warnings = [issue("incomplete", text) for text in _list_warnings(report, listed_persons)]
-    # A late pharmacy has not reported the last days of the period. ``reported_to`` is the last day that it has covered.
-    late_warnings = [
-        issue("incomplete", f"Reporting by {late.pharmacy.name} is incomplete after {format_date(reported_to)}.")
-        for late in late_pharmacies(report)
-        if (reported_to := late.pharmacy.reported_to)
-    ]
-    # These are keys of ``_ISSUES``. A remark has no PMIX status, so it does not claim that the report is complete.
-    status = "remark" if warnings or late_warnings else "complete"
-    information = [issue("remark", text) for text in _list_remarks(report, listed_persons)]
-    standard_notices = list_notices(report)  # The texts at the foot of the report.
-    # The findings are the current dose and the thresholds that were not reached.
-    information += [issue(status, text) for text in (*_list_findings(report), *standard_notices)]
-    completeness_note = describe_cutoff(report)  # Says up to when the report is complete.
-    scope = f"{completeness_note} {_OTHER_STATES_NOTE}"
-    if not report.fills:
-        no_fills_text = (
-            f"No fills were found from {format_date(period.from_on)} to {format_date(period.to_on)}. {scope}"
-        )
-        # There are no ``late_warnings`` here, because a report's pharmacies are those of its fills.
-        return [
-            _outcome_parameter([*warnings, issue("remark" if warnings else "no-data", no_fills_text), *information])
-        ]
-    data: Json = {
-        "extension": [
-            {
-                "url": f"{PDMP_DEFINITIONS}activity-period-extension",
-                "valuePeriod": build_period(period.from_on, period.to_on),
-            }
-        ],
-        "name": "pdmp-history-data",
-        "resource": BundleBuilder(report, source).bundle(),
+    warnings = [build_issue("incomplete", text) for text in _list_warnings(report, listed_persons)]
+    late_warnings = [build_issue("incomplete", text) for text in _describe_late_pharmacies(report)]
+    finding_outcome = "remark" if warnings or late_warnings else "complete"
+    information = [build_issue("remark", text) for text in _list_remarks(report, listed_persons)]
+    information += [build_issue(finding_outcome, text) for text in (*_list_findings(report), *list_notices(report))]
+    scope = f"{describe_cutoff(report)} {_OTHER_STATES_NOTE}"
+    if report.fills:
+        issues = [*warnings, *information, build_issue("remark", scope), *late_warnings]
+        return [_data_parameter(report, source), _outcome_parameter(issues)]
+    # No pharmacy is late here, because a report's pharmacies are those of its fills.
+    period = f"from {format_date(report.period.from_on)} to {format_date(report.period.to_on)}"
+    no_fills = build_issue("remark" if warnings else "no-data", f"No fills were found {period}. {scope}")
+    return [_outcome_parameter([*warnings, no_fills, *information])]
+
+
+def _data_parameter(report: HistoryReport, source: str) -> Json:
+    period: Json = {
+        "url": f"{PDMP_DEFINITIONS}activity-period-extension",
+        "valuePeriod": build_period(report.period.from_on, report.period.to_on),
     }
-    return [data, _outcome_parameter([*warnings, *information, issue("remark", scope), *late_warnings])]
+    return {"extension": [period], "name": "pdmp-history-data", "resource": BundleBuilder(report, source).bundle()}
+
+
+def _describe_late_pharmacies(report: HistoryReport) -> Iterator[str]:
+    for late in late_pharmacies(report):
+        if reported_to := late.pharmacy.reported_to:
+            yield f"Reporting by {late.pharmacy.name} is incomplete after {format_date(reported_to)}."
 
 
 def _outcome_parameter(issues: list[Json]) -> Json:

@@ -8,9 +8,9 @@ from typing import Final
 from messages.history_report import (
     Assessment,
 )
+from workers.patient_report._daily_doses import MmeStep
 from workers.patient_report.labels import Label, place_labels
 from workers.patient_report.timeline import (
-    MmeStep,
     Scale,
 )
 from workers.patient_report.wording import format_number

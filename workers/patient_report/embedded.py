@@ -10,6 +10,7 @@ from datetime import tzinfo
 from functools import cache
 from typing import Final
 
+from jinja2 import Environment
 from markupsafe import Markup
 
 from messages.history_report import HistoryAnswer, HistoryReport
@@ -19,6 +20,7 @@ from workers.patient_report.view import build_view
 from workers.patient_report.wording import with_time_zone
 
 _SELECTORS: Final = re.compile(r"(?:^|(?<=[{}]))\s*([^{}@;]+)\{")
+"""The selectors before each rule. Our style sheets have no keyframes, and no commas within a selector."""
 _RESET: Final = ".report :where(:not(svg,svg *,button)){all:revert}"
 """Reverts the host site's styles. SVG elements are exempt, because their coordinates are styles too."""
 _UNSCOPED_SELECTORS: Final = (".shade", ".m", ".t")
@@ -46,8 +48,9 @@ def report_article(
     heading = _render("heading.html", **variables)
     if controls is None:
         return _ARTICLE.format(heading, _render("content.html", **variables))
-    details = Markup(environment_without_summary().get_template("content.html").render(**variables))  # noqa: S704 - as in _render
-    return _DIVIDED_ARTICLE.format(heading, _render("summary.jinja", **variables), controls, details)
+    summary = _render("summary.jinja", **variables)
+    details = _render("content.html", environment_without_summary(), **variables)
+    return _DIVIDED_ARTICLE.format(heading, summary, controls, details)
 
 
 def running_head(report: HistoryReport) -> Markup:
@@ -73,5 +76,6 @@ def _scope_selector(selector: str) -> str:
     return ".report" if selector in (":root", "body") else f".report {selector}"
 
 
-def _render(name: str, **variables: object) -> Markup:
-    return Markup(environment().get_template(name).render(**variables))  # noqa: S704 - the templates escape what they place
+def _render(name: str, templates: Environment | None = None, /, **variables: object) -> Markup:
+    template = (templates or environment()).get_template(name)
+    return Markup(template.render(**variables))  # noqa: S704 - the templates escape what they place

@@ -61,6 +61,16 @@ _FILTERS: Final[dict[str, Callable[..., object]]] = {
     "role_title": role_title,
 }
 """The template filters, by the names that the templates use."""
+_GLOBALS: Final[dict[str, object]] = {
+    "DAY": DAY,
+    "count": wording.count,
+    "describe_cutoff": gaps.describe_cutoff,
+    "describe_not_reached": assessments.describe_not_reached,
+    "describe_undetermined": assessments.describe_undetermined,
+    "format_period": wording.format_period,
+    "list_notices": gaps.list_notices,
+    "theme": theme,
+}
 
 _LOADER: Final = PackageLoader("workers.patient_report")
 _TITLES: Final = {"choose": "Select a patient", "no-data": "No matching patient found"}
@@ -78,16 +88,7 @@ def environment() -> Environment:
     )
     jinja.filters |= _FILTERS
     jinja.tests["weak"] = gaps.is_weak_match
-    jinja.globals |= {"not_reached": assessments.describe_not_reached, "cannot_tell": assessments.describe_undetermined}
-    jinja.globals |= {
-        "notices_of": gaps.list_notices,
-        "included": gaps.describe_cutoff,
-        "span": wording.format_period,
-        "count": wording.count,
-        "DAY": DAY,
-        "theme": theme,
-        "differences": describe_differences,
-    }
+    jinja.globals |= _GLOBALS | {"differences": describe_differences}
     return jinja
 
 
@@ -125,6 +126,14 @@ def answer_page(
     return template.render(a=answer, c=criteria, account=account, title=title, programme_name=programme_name)
 
 
+def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
+    """Return the top of the report as plain text: the patient, the active prescriptions and the warnings."""
+    template = _plain_environment().get_template("summary.jinja")
+    # The summary's template is shared with the HTML page, and ``markup`` names its macros for plain text.
+    text = template.render(v=build_view(report, listed), r=report, animal=animal, markup="markup.txt")
+    return text.replace("\u00a0", " ").strip()
+
+
 def describe_differences(person: ListedPerson, criteria: Criteria, other_names: Sequence[OtherName] = ()) -> str:
     """Name the details in which a candidate differs from the closest searched name, such as "first name and date of birth"."""
     labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "date of birth"}
@@ -145,12 +154,4 @@ def describe_differences(person: ListedPerson, criteria: Criteria, other_names: 
     # candidate) is set, it refers to that candidate instead.
     if person.differs and not person.likeness:
         return join_with_and([wording.attribute_label(name) for name in person.differs])
-    return join_with_and(["middle name, sex or ZIP code" if person.animal_name is None else "animal or owner"])
-
-
-def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), animal: Animal | None = None) -> str:
-    """Return the top of the report as plain text: the patient, the active prescriptions and the warnings."""
-    template = _plain_environment().get_template("summary.jinja")
-    # The summary's template is shared with the HTML page, and ``markup`` names its macros for plain text.
-    text = template.render(v=build_view(report, listed), r=report, animal=animal, markup="markup.txt")
-    return text.replace("\u00a0", " ").strip()
+    return "middle name, sex or ZIP code" if person.animal_name is None else "animal or owner"

@@ -11,12 +11,10 @@ from messages.history_report import (
     Pharmacy,
     Prescriber,
 )
+from workers.patient_report._daily_doses import DayRange
 from workers.patient_report.fills import (
     is_superseded,
     remarks,
-)
-from workers.patient_report.timeline import (
-    DayRange,
 )
 from workers.patient_report.wording import format_number
 

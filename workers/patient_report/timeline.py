@@ -1,4 +1,4 @@
-"""Lay out the timeline chart of a patient report: one lane for each drug, and a step chart of the daily opioid dose.
+"""Lay out the timeline chart of a patient report: a scale of days, and one lane for each drug.
 
 A fill is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its number in the report (``no``). Horizontal
 positions are percentages of the chart's width, and vertical ones are pixels.
@@ -10,7 +10,6 @@ from calendar import month_abbr
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
-from itertools import groupby
 from typing import Final, get_args
 
 from messages.history_report import Class, Fill
@@ -18,13 +17,9 @@ from messages.values.date_display import format_date
 from workers.patient_report.fills import (
     find_last_supply_end,
     has_known_end,
-    has_unknown_mme,
-    is_superseded,
     is_treatment_methadone,
-    latest_possible_end,
 )
 from workers.patient_report.labels import Label, place_labels
-from workers.patient_report.repeats import find_repeat_numbers, select_counted_fills
 
 DAY: Final = timedelta(days=1)
 CLASSES: Final[tuple[Class, ...]] = get_args(Class)
@@ -112,22 +107,6 @@ def format_percent(value: float) -> str:
 
 
 @dataclass(frozen=True, slots=True)
-class DayRange:
-    """A range of consecutive days, including both ends."""
-
-    first: date
-    last: date
-
-
-@dataclass(frozen=True, slots=True)
-class MmeStep(DayRange):
-    """Days with the same daily amount of opioids. ``is_unknown``: a drug or its dose is unknown, so it may be more."""
-
-    mme: float
-    is_unknown: bool
-
-
-@dataclass(frozen=True, slots=True)
 class Bar:
     """One fill on the timeline. Its number stands in the bar, beside it, or nowhere."""
 
@@ -159,7 +138,7 @@ class Lane:
         self.fills.append((fill, row))
 
     @property
-    def kind(self) -> str:
+    def subtitle(self) -> str:
         """Return the lane's subtitle, which gives the type of drug if the name does not make it obvious."""
         fills = [fill for fill, _ in self.fills]
         if all(fill.is_unknown for fill in fills):
@@ -171,58 +150,19 @@ class Lane:
         return "sedative" if self.drug_class == "other" and all(fill.is_sedative for fill in fills) else ""
 
     @property
-    def step(self) -> int:
+    def row_height(self) -> int:
         """Return the height of a row."""
         return _ROW_HEIGHT if len(self.rows) <= _ROWS_MAX else _THIN_ROW_HEIGHT
 
     @property
-    def until(self) -> date:
+    def last_supply_end(self) -> date:
         """Return the end of the last supply."""
         return max(self.rows)
 
     @property
     def has_end(self) -> bool:
-        """Return whether ``until`` is known. A fill without a days' supply may last longer."""
+        """Return whether ``last_supply_end`` is known. A fill without a days' supply may last longer."""
         return find_last_supply_end(fill for fill, _ in self.fills) is not None
-
-
-def find_overlaps(fills: Sequence[Fill], today: date) -> list[DayRange]:
-    """Return the days until today with an opioid and a benzodiazepine."""
-    days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
-    for fill in fills:
-        # A record is superseded if a revision with another quantity counts instead of it.
-        if fill.drug_class in days and not is_superseded(fill):
-            days[fill.drug_class].update(_list_days(fill.starts_on, min(fill.ends_on, today)))
-    runs: list[DayRange] = []
-    for day in sorted(days["opioid"] & days["benzodiazepine"]):
-        if runs and runs[-1].last == day - DAY:
-            runs[-1] = DayRange(runs[-1].first, day)
-        else:
-            runs.append(DayRange(day, day))
-    return runs
-
-
-def build_mme_steps(fills: Sequence[Fill], scale: Scale) -> list[MmeStep]:
-    """Return the daily amount of opioids as stretches of equal height."""
-    fills_by_day: dict[date, list[Fill]] = {day: [] for day in _list_days(scale.first, scale.last)}
-    for fill in fills:
-        # A drug that could not be identified may be an opioid.
-        if fill.drug_class == "opioid" or fill.is_unknown:
-            for day in _list_days(max(fill.starts_on, scale.first), min(latest_possible_end(fill), scale.last)):
-                fills_by_day[day].append(fill)
-    # A repeat must not double the dose.
-    repeats = find_repeat_numbers(fills)
-    levels = {day: _sum_daily_mme(select_counted_fills(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
-    steps = []
-    for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
-        days = list(stretch)
-        steps.append(MmeStep(days[0], days[-1], mme, is_unknown))
-    return steps
-
-
-def _sum_daily_mme(fills: Sequence[Fill]) -> tuple[float, bool]:
-    """Return the MME of a day with these fills, and whether it may be more."""
-    return round(sum(fill.mme_per_day or 0.0 for fill in fills), 1), any(map(has_unknown_mme, fills))
 
 
 def build_lanes(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
@@ -234,7 +174,7 @@ def build_lanes(fills: Sequence[Fill], scale: Scale) -> list[Lane]:
         lanes.setdefault(name, Lane(name, fill.drug_class)).add(fill)
     for lane in lanes.values():
         lane.bars = tuple(_lay_out_bars(lane, scale))
-    return sorted(lanes.values(), key=lambda lane: (CLASSES.index(lane.drug_class), -lane.until.toordinal()))
+    return sorted(lanes.values(), key=lambda lane: (CLASSES.index(lane.drug_class), -lane.last_supply_end.toordinal()))
 
 
 def _class_name(fill: Fill) -> str:
@@ -248,7 +188,7 @@ def _lay_out_bars(lane: Lane, scale: Scale) -> Iterator[Bar]:
     has_labels = len(lane.rows) <= _ROWS_MAX
     for row in range(len(lane.rows)):
         fills = [fill for fill, fill_row in lane.fills if fill_row == row and scale.share(fill.starts_on, fill.ends_on)]
-        label_y = row * lane.step + _BAR_LABEL_Y
+        label_y = row * lane.row_height + _BAR_LABEL_Y
         for index, fill in enumerate(fills):
             label = _place_bar_label(fills, index, scale, label_y) if has_labels else None
             yield Bar(fill, row, label)
@@ -279,7 +219,3 @@ def _place_bar_label(row_fills: Sequence[Fill], index: int, scale: Scale, y: int
         left_limit = (scale.at(row_fills[index - 1].ends_on + DAY) + left) / 2 if index else 0
         candidates.append(Label(text, share=left, anchor="end", y=y).between(left_limit, left))
     return min(filter(None, candidates), key=lambda label: label.needs, default=None)
-
-
-def _list_days(first: date, last: date) -> list[date]:
-    return [first + DAY * number for number in range((last - first).days + 1)]

@@ -19,6 +19,7 @@ from messages.history_report import (
     Thresholds,
 )
 from workers.patient_report import _mme_chart, _released_view
+from workers.patient_report._daily_doses import DayRange, MmeStep, build_mme_steps, find_overlaps
 from workers.patient_report.active_drugs import ActiveDrug, list_active_drugs
 from workers.patient_report.fills import (
     find_last_supply_end,
@@ -35,13 +36,9 @@ from workers.patient_report.repeats import find_repeat_numbers
 from workers.patient_report.rows import Row, build_rows
 from workers.patient_report.timeline import (
     DAY,
-    DayRange,
     Lane,
-    MmeStep,
     Scale,
     build_lanes,
-    build_mme_steps,
-    find_overlaps,
 )
 
 _ACTIVE: Final = "Active today"

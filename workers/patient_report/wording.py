@@ -50,8 +50,8 @@ def format_full_date(day: date) -> str:
 
 def format_month_day(day: date, *, column: bool = False) -> str:
     """Format a date as "Dec 7", for places where the year is obvious. ``column`` pads it for a table."""
-    with_year = format_table_date(day) if column else format_inline_date(day)
-    return with_year[: -len(", 2026")]
+    padding = "\u2007" if column and day.day < 10 else ""
+    return format_date(day, short=True, year=False).replace(" ", f"\u00a0{padding}")
 
 
 def format_date_without_current_year(day: date, today: date) -> str:

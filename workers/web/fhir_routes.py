@@ -9,7 +9,7 @@ from __future__ import annotations
 import asyncio
 from collections.abc import Callable
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from pydantic_core import from_json
 from starlette.applications import Starlette
@@ -23,9 +23,10 @@ from handlers.program.policy import Policy
 from messages.errors import Malformed, PmpError
 from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.files.documents import convert_json_to_utf8
+from messages.history_report import HistoryAnswer
 from store.contract import Store, Transaction
 from workers.fhir.bundle import Json
-from workers.fhir.question import parse_request
+from workers.fhir.question import FhirRequest, parse_request
 from workers.fhir.response import build_outcome_response, build_parameters_response
 from workers.history_client import HistoryClient, NotAnswered
 from workers.patient_report.wording import with_time_zone
@@ -71,42 +72,26 @@ def mount_fhir_routes(
     )
 
 
+class _Accounts(NamedTuple):
+    """The accounts of a request. They are the same unless a delegate acts for the practitioner."""
+
+    practitioner: AccountMatch
+    requester: AccountMatch
+
+
 async def _answer_history_request(
     api: HttpApi, store: Store, page_url: Callable[..., str] | None, policy: Policy | None, request: Request
 ) -> Response:
     """Request a patient report from the workers, and return their reply as FHIR."""
     await api.login(request)
     query = parse_request(await _read_json_body(request), policy)
-
-    async def find_accounts(tx: Transaction) -> list[AccountMatch]:
-        return [await find_practitioner_account(tx, user) for user in query.users]
-
-    # The practitioner comes first. If a delegate follows, the delegate is the one who makes the request.
-    accounts = await store.read(find_accounts)
-    requester = accounts[-1].account_id
-    on_behalf_of = accounts[0].account_id if query.delegate else None
+    accounts = await store.read(lambda tx: _find_accounts(tx, query))
     try:
-        # ``api.sending`` provides the RabbitMQ connection that uses the client's own login.
-        async with asyncio.timeout(_WAIT_SECONDS), api.sending(request) as publisher:
-            if choice := query.choice:  # The user has picked from the possible patients of an earlier request.
-                reply = await HistoryClient(publisher, account=requester, request_id=choice.request_id).choose(
-                    choice.persons
-                )
-            else:
-                reply = await HistoryClient(publisher, account=requester).request(
-                    query.patient,
-                    other_names=query.other_names or None,
-                    on_behalf_of=on_behalf_of,
-                    animal=query.animal,
-                )
+        reply = await _ask_workers(api, request, query, accounts)
     except TimeoutError:
         return _fhir_response(build_outcome_response("timeout", "The answer did not come in time. Ask again."))
     except NotAnswered as rejection:
-        outcome = explain_rejection(rejection)
-        for account in accounts:
-            if account.doubt:  # The reason why the user's identifiers do not match exactly one account.
-                return _fhir_response(build_outcome_response("disallowed", account.doubt))
-        return _fhir_response(outcome)
+        return _fhir_response(_explain_rejection_to_users(rejection, accounts))
     if reply.report and policy:
         reply = reply.model_copy(update={"report": with_time_zone(reply.report, policy.zone)})
     # ``link`` is the request's page in the portal. ``lists_persons`` says that the client can show a list of possible patients.
@@ -114,6 +99,33 @@ async def _answer_history_request(
     return _fhir_response(
         build_parameters_response(reply, _base_url(request), lists_persons=query.lists_persons, link=link)
     )
+
+
+async def _find_accounts(tx: Transaction, query: FhirRequest) -> _Accounts:
+    practitioner, *delegates = [await find_practitioner_account(tx, user) for user in query.users]
+    return _Accounts(practitioner, requester=delegates[-1] if delegates else practitioner)
+
+
+async def _ask_workers(api: HttpApi, request: Request, query: FhirRequest, accounts: _Accounts) -> HistoryAnswer:
+    """Send the search, or the user's choice among the patients of an earlier one, with the client's own login."""
+    requester = accounts.requester.account_id
+    async with asyncio.timeout(_WAIT_SECONDS), api.sending(request) as publisher:
+        if choice := query.choice:
+            client = HistoryClient(publisher, account=requester, request_id=choice.request_id)
+            return await client.choose(choice.persons)
+        return await HistoryClient(publisher, account=requester).request(
+            query.patient,
+            other_names=query.other_names or None,
+            on_behalf_of=accounts.practitioner.account_id if query.delegate else None,
+            animal=query.animal,
+        )
+
+
+def _explain_rejection_to_users(rejection: NotAnswered, accounts: _Accounts) -> Json:
+    """Explain a rejection. If a user's identifiers match no single account, that is the more useful reason."""
+    general_response = explain_rejection(rejection)  # An invalid request is an HTTP error, whoever sent it.
+    mismatch_reason = accounts.practitioner.doubt or accounts.requester.doubt
+    return build_outcome_response("disallowed", mismatch_reason) if mismatch_reason else general_response
 
 
 async def _read_json_body(request: Request) -> bytes:

@@ -46,7 +46,7 @@ from workers.web.fhir_routes import mount_fhir_routes
 from workers.web.health import health_app
 from workers.web.http_api import HttpApi
 from workers.web.refusals import UnavailableResponseCounter
-from workers.web.snapshot import SnapshotCache
+from workers.web.snapshot import CountQueues, SnapshotCache
 
 
 @asynccontextmanager
@@ -67,7 +67,8 @@ async def web_services(
         Misconfigured: the console would be exposed insecurely, a certificate is unusable, or ``web`` is the only role and
             cannot open its ports.
     """
-    if "web" in roles:
+    is_web = "web" in roles
+    if is_web:
         refuse_exposed_console(settings)
     refuse_exposed_api(settings)
     # ``Work`` is a coroutine that runs until the process stops.
@@ -78,46 +79,52 @@ async def web_services(
         # The tracker records failing components in the database, where they become operator alerts.
         failures = FailureTracker(store, now, settings.machine)  # ``machine`` is the name of this process, as HOST:PID.
         servers = _ServerTasks(failures, stopping)
-        # The cache holds the system's status and alerts for the console and the metrics. Only the web role has one.
-        snapshots = (
-            SnapshotCache(store, settings.programme, now, roles=load_roles(settings.roles_file))
-            if "web" in roles
-            else None
-        )
-        if snapshots is not None:
+        snapshots = None  # The system's status and alerts, for the console and the metrics.
+        if is_web:
+            snapshots = SnapshotCache(store, settings.programme, now, roles=load_roles(settings.roles_file))
             console = _open_address("console", settings.console_listen, settings.console_certificate, stack)
             api_address = _open_address("entrance", settings.entrance_listen, settings.entrance_certificate, stack)
             if len(roles) == 1:
                 _require_open_ports(console, api_address)
-            if console.listening is not None:
+            if console.listener is not None:
                 console_state = _build_console_state(settings, store, processor, snapshots)
                 services += servers.serve_and_check("The console", console, console_app(console_state))
-            if settings.entrance_listen:
+            if api_address.configured:  # Without its port, the API is still checked, so that it raises an alert.
                 api = HttpApi(settings.amqp_url.get_secret_value(), store, processor.programme, processor.limits)
                 stack.push_async_callback(api.close)
-                fhir_routes = mount_fhir_routes(api, store, _portal_url_builder(settings), settings.programme)
-                app = api.app(fhir_routes)
-                counter_of_503s = UnavailableResponseCounter(failures)
-                app.add_middleware(counter_of_503s.watching)  # ``watching`` wraps the app to count its responses.
-                services += servers.serve_and_check("The HTTP API", api_address, app)
-                services.append(servers.repeat_check("refusals", counter_of_503s.run_once))
+                services += _build_api_services(api, api_address, settings, store, servers)
         health = _open_address("health", settings.health_listen, certificate_file=None, stack=stack)
-        if health.listening is not None:
-            amqp_url = settings.amqp_url.get_secret_value()
-            count_queues = (
-                partial(depths, amqp_url, build_management_client(settings)) if "web" in roles and amqp_url else None
-            )
+        if health.listener is not None:
+            count_queues = _build_queue_counter(settings) if is_web else None
             endpoints = health_app(store, consuming, snapshots, count_queues, find_obstacle)
             services += servers.serve_and_check("The health endpoint", health, endpoints)
         yield services
 
 
+def _build_api_services(
+    api: HttpApi, address: _Address, settings: Settings, store: Store, servers: _ServerTasks
+) -> list[Work]:
+    """Return the coroutines of the HTTP API: its server, its check, and the watch on its 503 responses."""
+    app = api.app(mount_fhir_routes(api, store, _portal_url_builder(settings), settings.programme))
+    counter_of_503s = UnavailableResponseCounter(servers.failures)
+    app.add_middleware(counter_of_503s.watching)
+    return [
+        *servers.serve_and_check("The HTTP API", address, app),
+        servers.repeat_check("refusals", counter_of_503s.run_once),
+    ]
+
+
+def _build_queue_counter(settings: Settings) -> CountQueues | None:
+    amqp_url = settings.amqp_url.get_secret_value()
+    return partial(depths, amqp_url, build_management_client(settings)) if amqp_url else None
+
+
 def _require_open_ports(console: _Address, api: _Address) -> None:
     """Refuse to start if the console has no port, or if the HTTP API is configured and has none."""
-    if console.listening is None:
-        raise Misconfigured(f"The console cannot listen on {console.listen or 'any address'} (PMP_CONSOLE_LISTEN).")
-    if api.listen and api.listening is None:
-        raise Misconfigured(f"The HTTP API cannot listen on {api.listen} (PMP_ENTRANCE_LISTEN).")
+    if console.listener is None:
+        raise Misconfigured(f"The console cannot listen on {console.configured or 'any address'} (PMP_CONSOLE_LISTEN).")
+    if api.configured and api.listener is None:
+        raise Misconfigured(f"The HTTP API cannot listen on {api.configured} (PMP_ENTRANCE_LISTEN).")
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,17 +132,17 @@ class _Address:
     """The address of one server."""
 
     name: str
-    listen: str
-    """The configured ``host:port``."""
-    listening: socket.socket | None
+    configured: str
+    """The setting's ``host:port``."""
+    listener: socket.socket | None
     """The bound socket, or None if the address is not configured or is in use."""
     certificate: Certificate | None
 
     def describe_failure(self) -> str | None:
         """Return what is wrong with the port or the certificate, or None."""
-        if self.listening is None:
+        if self.listener is None:
             return (
-                f"{self.listen} (PMP_{self.name.upper()}_LISTEN) was already in use at startup, or is not an address of "
+                f"{self.configured} (PMP_{self.name.upper()}_LISTEN) was already in use at startup, or is not an address of "
                 "this machine"
             )
         return self.certificate.check() if self.certificate else None
@@ -143,9 +150,9 @@ class _Address:
 
 def _open_address(name: str, listen: str, certificate_file: Path | None, stack: AsyncExitStack) -> _Address:
     certificate = load_certificate(certificate_file if listen else None, f"PMP_{name.upper()}_CERTIFICATE", now)
-    if (listening := open_listener(listen, name)) is not None:
-        stack.enter_context(listening)
-    return _Address(name, listen, listening, certificate)
+    if (listener := open_listener(listen, name)) is not None:
+        stack.enter_context(listener)
+    return _Address(name, listen, listener, certificate)
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,7 +170,7 @@ class _ServerTasks:
         """Return the coroutines of a server's periodic check and, if its port is open, of the server itself."""
         host = socket.gethostname()
         # The name has no process ID, so that a restart clears the alert.
-        server_name = f"{address.name} {address.listen} on {host}"
+        server_name = f"{address.name} {address.configured} on {host}"
 
         async def check() -> int:
             await self.failures.clear(f"{SERVER_ENDED} {server_name}")
@@ -172,9 +179,9 @@ class _ServerTasks:
             return 0  # No more work is pending.
 
         services = [self.repeat_check(f"check of the {address.name}", check)]
-        if address.listening is not None:
+        if address.listener is not None:
             ssl_context = address.certificate.context if address.certificate else None
-            serving = serve(app, address.listening, self.stopping, certificate=ssl_context)
+            serving = serve(app, address.listener, self.stopping, certificate=ssl_context)
             # A separate ``FailureTracker`` keeps a final run of the check from clearing this report.
             exit_failures = FailureTracker(self.failures.store, now, host)
             report_end = partial(exit_failures.report, f"{SERVER_ENDED} {server_name}")

@@ -53,7 +53,7 @@ _FILE_CONTENT: Document = {
 
 def openapi() -> Document:
     """Return the OpenAPI specification of the HTTP API."""
-    paths = {f"/messages/{kind}": {"post": _operation(model)} for kind, model in kinds().items()}
+    paths = {f"/messages/{kind}": {"post": _post_operation(model)} for kind, model in kinds().items()}
     paths["/messages/{kind}"] = {"post": _check_operation()}
     paths["/answers/{key}"] = {"get": _answer_operation()}
     return {
@@ -69,7 +69,7 @@ def openapi() -> Document:
                 "Wait": _wait_parameter(),
                 "FileName": _file_name_parameter(),
             },
-            "responses": _responses(),
+            "responses": _shared_http_responses(),
             "schemas": _schemas(plain_secrets=True) | {"Problem": _PROBLEM} | _typed_problems(),
         },
     }
@@ -81,7 +81,7 @@ def _portal_pages() -> Document:
     return {name: {"address": address, **secrets.get(name, {})} for name, address in PAGES.items()}
 
 
-def _responses() -> Document:
+def _shared_http_responses() -> Document:
     answer = {JSON: {"schema": _reference("Answer")}}
     problem = {_PROBLEM_JSON: {"schema": _reference("Problem")}}
     return {
@@ -95,13 +95,13 @@ def _responses() -> Document:
     }
 
 
-_RESPONSES: Document = {
+_HTTP_RESPONSE_REFERENCES: Document = {
     status: {"$ref": f"#/components/responses/{name}"}
     for status, name in {"200": "Done", "202": "Later", "default": "Problem"}.items()
 }
 
 
-def _operation(model: type[Message]) -> Document:
+def _post_operation(model: type[Message]) -> Document:
     body: Document = {JSON: {"schema": _reference(model.__name__)}}
     parameters = ["Key", "Wait"]
     if model.content_type == ASAP:
@@ -114,7 +114,7 @@ def _operation(model: type[Message]) -> Document:
         "tags": [model.family],
         "parameters": [{"$ref": f"#/components/parameters/{name}"} for name in parameters],
         "requestBody": {"required": True, "content": body},
-        "responses": _RESPONSES | _typed_responses(model),
+        "responses": _HTTP_RESPONSE_REFERENCES | _typed_responses(model),
         **_sealed_extension(model),
     }
 
@@ -187,7 +187,7 @@ def _check_operation() -> Document:
                 "description": "The fields are valid. For a file, the response is the file status report.",
                 "content": any_object,
             },
-            "default": _RESPONSES["default"],
+            "default": _HTTP_RESPONSE_REFERENCES["default"],
         },
     }
 
@@ -203,7 +203,7 @@ def _answer_operation() -> Document:
             _key_parameter("path", "key"),
             {"name": "receipt", "in": "query", "description": description, "schema": {"type": "string"}},
         ],
-        "responses": _RESPONSES,
+        "responses": _HTTP_RESPONSE_REFERENCES,
     }
 
 
@@ -232,18 +232,18 @@ def asyncapi() -> Document:
     """Return the AsyncAPI description of the messages that RabbitMQ accepts, their answers, and the events."""
     answer_types = sorted({"Answer", *(name for model in kinds().values() for name in _answer_type_names(model))})
 
-    channels = {kind: _channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
+    channels = {kind: _amqp_channel(kind, INBOUND, model.__name__) for kind, model in kinds().items()}
     answer_references = {name: {"$ref": f"#/components/messages/{name}"} for name in answer_types}
     channels["answers"] = {"address": None, "messages": answer_references}
     # ``INBOUND`` and ``EVENTS`` are the names of exchanges. The routing key "#" matches every event.
-    channels["events"] = _channel("#", EVENTS, *events())
+    channels["events"] = _amqp_channel("#", EVENTS, *events())
 
     operations = {kind: _receive_operation(model) for kind, model in kinds().items()}
     operations["events"] = {"action": "send", "channel": {"$ref": "#/channels/events"}}
 
-    messages = {model.__name__: _message(model) for model in kinds().values()}
+    messages = {model.__name__: _amqp_message(model) for model in kinds().values()}
     messages |= {name: {"payload": _reference(name)} for name in answer_types}
-    messages |= _events()
+    messages |= _event_messages()
     return {
         "asyncapi": "3.1.0",
         "info": {"title": "PMP Workers", "version": version("pmp"), "description": _API_DESCRIPTION},
@@ -254,7 +254,7 @@ def asyncapi() -> Document:
     }
 
 
-def _events() -> Document:
+def _event_messages() -> Document:
     """Describe each event. Its name is the routing key, and the property ``type``."""
     return {
         name: {"name": name, "contentType": JSON, "payload": build_event_schema(fields)}
@@ -287,7 +287,7 @@ _EVENT_FIELD_SCHEMAS: Mapping[str, Document] = {
 """The JSON Schema for each word in ``messages/events.toml``."""
 
 
-def _channel(routing_key: str, exchange: str, *messages: str) -> Document:
+def _amqp_channel(routing_key: str, exchange: str, *messages: str) -> Document:
     return {
         "address": routing_key,
         "messages": {message: {"$ref": f"#/components/messages/{message}"} for message in messages},
@@ -305,7 +305,7 @@ def _receive_operation(model: type[Message]) -> Document:
     return {"action": "receive", "channel": channel, "reply": reply, **_sealed_extension(model)}
 
 
-def _message(model: type[Message]) -> Document:
+def _amqp_message(model: type[Message]) -> Document:
     payload: Document = _reference(model.__name__)
     if model.content_type == ASAP:
         payload = {"type": "string", "description": "An ASAP file."}
@@ -327,27 +327,36 @@ def _schemas(*, plain_secrets: bool) -> Document:
     models = _collect_models()
     _, combined = models_json_schema([(model, "validation") for model in models], ref_template=_REFERENCE)
     schemas: dict[str, Any] = combined["$defs"]
-    # A submitted file's status report and a rejected record's validation errors are plain dictionaries in Python, because
-    # released clients index them. Their schemas come from the models of these names in ``messages.results``.
+    _type_plain_dictionaries(schemas)
+    add_field_descriptions(schemas)
+    _retitle_duplicates(schemas)
+    for schema in schemas.values():
+        for field in schema.get("properties", {}).values():
+            _describe_default(field)
+        if plain_secrets:
+            _allow_plain_secrets(schema.get("properties", {}))
+    return schemas
+
+
+def _type_plain_dictionaries(schemas: Document) -> None:
+    """Give schemas to two results that are plain dictionaries in Python, because released clients index them."""
     schemas["Submission"]["properties"]["report"] = _reference("SubmissionReport")
     schemas["OpenError"]["properties"]["faults"]["items"] = _reference("ReportedFault")
-    add_field_descriptions(schemas)
-    for schema_name, schema in schemas.items():
-        # If two modules have a class of the same name, pydantic names the schemas ``package__module__Class``. Their titles must
-        # differ too, because code generators name their classes after the titles.
-        if "__" in schema_name:
-            module_name = schema_name.split("__")[-2]
-            schema["title"] = class_prefix(module_name) + schema["title"]  # The prefix is the name in CamelCase.
-        for name, field in schema.get("properties", {}).items():
-            _describe_default(field)
-            is_secret = field.get("writeOnly")
-            if plain_secrets and is_secret:
-                schema["properties"][name] = {
-                    "type": "string",
-                    "writeOnly": True,
-                    "description": f"{field['description']} Send it in plain text, or sealed.",
-                }
-    return schemas
+
+
+def _retitle_duplicates(schemas: Document) -> None:
+    """Prefix the title of a class whose name occurs in two modules, because code generators name classes after titles."""
+    for name, schema in schemas.items():
+        if "__" in name:  # Pydantic names such a schema ``package__module__Class``.
+            module_name = name.split("__")[-2]
+            schema["title"] = class_prefix(module_name) + schema["title"]
+
+
+def _allow_plain_secrets(properties: Document) -> None:
+    for name, field in properties.items():
+        if field.get("writeOnly"):
+            description = f"{field['description']} Send it in plain text, or sealed."
+            properties[name] = {"type": "string", "writeOnly": True, "description": description}
 
 
 def _collect_models() -> list[type[BaseModel]]:

@@ -70,19 +70,22 @@ class History(NamedTuple):
     axis: _TimeAxis
     lengths: Sequence[float | None]
     waits: Sequence[float | None]
-    rate_charts: Sequence[Chart]
+    finished_rates: Sequence[float | None]
+    failure_rates: Sequence[float | None]
 
     def build_charts(self, present: Place) -> list[Chart]:
         """Return the charts. Their last step includes the present figures, which only the next heartbeat will store."""
         wait_seconds = present.wait.total_seconds() if present.wait else None
         return [
-            self.axis.build_chart("Queued messages", _raise_last(self.lengths, present.count)),
-            self.axis.build_chart("Longest wait", _raise_last(self.waits, wait_seconds), is_wait=True),
-            *self.rate_charts,
+            self.axis.build_chart("Queued messages", _include_present(self.lengths, present.count), _COUNTS),
+            self.axis.build_chart("Longest wait", _include_present(self.waits, wait_seconds), _WAITS),
+            self.axis.build_chart("Messages finished per minute", self.finished_rates, _RATES),
+            self.axis.build_chart("Failures per minute", self.failure_rates, _RATES),
         ]
 
 
-def _raise_last(values: Sequence[float | None], present: float | None) -> Sequence[float | None]:
+def _include_present(values: Sequence[float | None], present: float | None) -> Sequence[float | None]:
+    """Raise the last step to the present value, if that is higher."""
     return [*values[:-1], max(values[-1] or 0, present)] if present else values
 
 
@@ -99,11 +102,21 @@ async def load_history(tx: Transaction, queue: str, period: Period, now: datetim
         failed[row.slot] = row.failed / minutes
     lengths = {peak.slot: peak.message_count for peak in peaks}
     waits = {peak.slot: peak.wait_seconds for peak in peaks}
-    rate_charts = [
-        axis.build_chart("Messages finished per minute", axis.merge(finished, fmean), is_average=True),
-        axis.build_chart("Failures per minute", axis.merge(failed, fmean), is_average=True),
-    ]
-    return History(axis, axis.merge(lengths, max), axis.merge(waits, max), rate_charts)
+    return History(
+        axis,
+        lengths=axis.merge(lengths, max),
+        waits=axis.merge(waits, max),
+        finished_rates=axis.merge(finished, fmean),
+        failure_rates=axis.merge(failed, fmean),
+    )
+
+
+class _Scale(NamedTuple):
+    """How a chart ends its vertical axis and shows its values."""
+
+    round_up: Callable[[float], int]
+    show: Callable[[float], str]
+    is_average: bool = False
 
 
 class _TimeAxis:
@@ -123,19 +136,16 @@ class _TimeAxis:
             by_step[(slot - self.steps[0]) // self._step].append(value)
         return [combine(by_step[index]) if index in by_step else None for index in range(len(self.steps))]
 
-    def build_chart(
-        self, title: str, values: Sequence[float | None], *, is_wait: bool = False, is_average: bool = False
-    ) -> Chart:
+    def build_chart(self, title: str, values: Sequence[float | None], scale: _Scale) -> Chart:
         """Return the chart of one value for each step, scaled to their peak."""
         peak = max((value for value in values if value is not None), default=None)
-        round_up, show = (_round_up_wait, _format_wait) if is_wait else (_round_up, format_rate)
-        top = round_up(peak or 0)
-        summary = "No samples" if peak is None else f"Peak: {show(peak)}"
+        top = scale.round_up(peak or 0)
+        summary = "No samples" if peak is None else f"Peak: {scale.show(peak)}"
         if peak:
             summary += f", around {short_time(self.steps[values.index(peak)], self._now, self._zone)}"
-        if peak and is_average:
+        if peak and scale.is_average:
             summary += f" ({format_duration(self._step)} average)"
-        y_labels = [(y, SafeText(show(top * (100 - y) / 100))) for y in (0, 50, 100)]
+        y_labels = [(y, SafeText(scale.show(top * (100 - y) / 100))) for y in (0, 50, 100)]
         return Chart(SafeText(title), SafeText(summary), draw(values, top), self._labels, y_labels)
 
 
@@ -143,20 +153,30 @@ def draw(values: Sequence[float | None], top: float) -> Plot:
     """Return the values as steps of equal width. None is a gap."""
     line = area = gaps = ""
     width = 100 / len(values)
-    position = 0
-    for is_gap, run in groupby(values, key=lambda value: value is None):
-        left = f"{position * width:.4g}"
-        steps = []
-        for value, repeats in groupby(run):
-            position += len(list(repeats))
-            steps.append(f"{100 - 100 * (value or 0) / top:.3g}H{position * width:.4g}")
-        outline = f"M{left} {'V'.join(steps)}"
+    start = 0
+    for is_gap, group in groupby(values, key=lambda value: value is None):
+        run = list(group)
+        left = f"{start * width:.4g}"
+        outline = f"M{left} {_trace_steps(run, start, width, top)}"
+        # "V" and "H" draw a vertical and a horizontal line. A gap is closed along the top, and an area along the bottom.
         if is_gap:
             gaps += f"{outline}V0H{left}Z"
         else:
             line += outline
             area += f"{outline}V100H{left}Z"
+        start += len(run)
     return Plot(SafeText(line), SafeText(area), SafeText(gaps))
+
+
+def _trace_steps(run: Sequence[float | None], start: int, width: float, top: float) -> str:
+    """Return the height and right end of each step, as in ``80H10V60H30``. Equal neighbors make one step."""
+    steps = []
+    end = start
+    for value, repeats in groupby(run):
+        end += len(list(repeats))
+        y = 100 - 100 * (value or 0) / top
+        steps.append(f"{y:.3g}H{end * width:.4g}")
+    return "V".join(steps)
 
 
 def _label_times(steps: Sequence[datetime], period: Period, zone: tzinfo) -> list[tuple[int, SafeText]]:
@@ -188,3 +208,8 @@ def _format_wait(seconds: float) -> str:
 def format_rate(value: float) -> str:
     """Return a whole number, unless that would show a small rate as 0."""
     return f"{value:.1g}" if value < 1 else f"{value:,.0f}"
+
+
+_COUNTS: Final = _Scale(_round_up, format_rate)
+_RATES: Final = _Scale(_round_up, format_rate, is_average=True)
+_WAITS: Final = _Scale(_round_up_wait, _format_wait)

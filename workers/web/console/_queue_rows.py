@@ -18,6 +18,7 @@ from workers.web.console._charts import PERIODS, Plot, draw, format_rate
 from workers.web.console.safe_text import SafeText
 
 _MAIN_QUEUES: Final = ("pmp.registration", "pmp.approval", "pmp.dispensation", FILES, "pmp.ticket")
+"""The queues of the four main families. Dispensations have a second one for files."""
 _MINUTE: Final = timedelta(minutes=1)
 _TREND_MIN: Final = timedelta(seconds=15)
 """A queue must have been shrinking for two samples, because one batch is no trend."""
@@ -35,36 +36,51 @@ class QueueRow(NamedTuple):
     plot: Plot
     is_idle: bool
     is_folded: bool
+    """Whether the page hides the row in its collapsed list of idle queues."""
 
 
 def build_rows(
     snapshot: Snapshot, queues: Sequence[Place], peaks: Sequence[Peak], rates: Mapping[str, float]
 ) -> list[QueueRow]:
     """Return the troubled queues, then those of the four main families, and then the others."""
-    now = snapshot.status.seen_at
-    history = defaultdict(list)
+    peaks_by_queue = defaultdict(list)
     for peak in peaks:
-        history[peak.queue].append(peak)
-    slots = PERIODS["hour"].list_steps(now)
-    rows = []
-    for queue in sorted(queues, key=_rank):
-        lengths = {peak.slot: peak.message_count for peak in history[queue.name]}
-        is_idle = queue.state == "current" and not queue.count and queue.name not in rates
-        rate = format_rate(0 if queue.state in ("paused", "stopped") else rates.get(queue.name, 0))
-        outlook = (
-            _predict(snapshot.status.samples[queue.name], history[queue.name], now) if queue.state == "behind" else ""
-        )
-        values = [*map(lengths.get, slots), queue.count]
-        plot = draw(values, max([_SCALE_MIN, *filter(None, values)]))
-        is_folded = is_idle and queue.name not in _MAIN_QUEUES
-        rows.append(QueueRow(queue, SafeText(rate), SafeText(outlook), plot, is_idle, is_folded))
-    return rows
+        peaks_by_queue[peak.queue].append(peak)
+    return [
+        _build_row(snapshot, queue, peaks_by_queue[queue.name], rates.get(queue.name))
+        for queue in sorted(queues, key=_rank)
+    ]
+
+
+def _build_row(snapshot: Snapshot, queue: Place, peaks: Sequence[Peak], measured_rate: float | None) -> QueueRow:
+    now = snapshot.status.seen_at
+    is_idle = queue.state == "current" and not queue.count and measured_rate is None
+    is_halted = queue.state in ("paused", "stopped")
+    rate = 0 if is_halted or measured_rate is None else measured_rate
+    outlook = _predict(snapshot.status.samples[queue.name], peaks, now) if queue.state == "behind" else ""
+    return QueueRow(
+        place=queue,
+        rate=SafeText(format_rate(rate)),
+        outlook=SafeText(outlook),
+        plot=_plot_last_hour(queue, peaks, now),
+        is_idle=is_idle,
+        is_folded=is_idle and queue.name not in _MAIN_QUEUES,
+    )
+
+
+def _plot_last_hour(queue: Place, peaks: Sequence[Peak], now: datetime) -> Plot:
+    """Plot the queue's greatest length in each slot, followed by its present length."""
+    length_by_slot = {peak.slot: peak.message_count for peak in peaks}
+    lengths = [length_by_slot.get(slot) for slot in PERIODS["hour"].list_steps(now)]
+    lengths.append(queue.count)
+    return draw(lengths, top=max([_SCALE_MIN, *filter(None, lengths)]))
 
 
 def _rank(queue: Place) -> tuple[bool, int, int, str]:
     is_well = queue.state == "current"
-    position = _MAIN_QUEUES.index(queue.name) if queue.name in _MAIN_QUEUES else len(_MAIN_QUEUES)
-    return is_well, 0 if is_well else -(queue.count or 0), position, queue.name
+    longest_troubled_first = 0 if is_well else -(queue.count or 0)
+    main_queues_first = _MAIN_QUEUES.index(queue.name) if queue.name in _MAIN_QUEUES else len(_MAIN_QUEUES)
+    return is_well, longest_troubled_first, main_queues_first, queue.name
 
 
 def _predict(sample: QueueSample, history: Sequence[Peak], now: datetime) -> str:

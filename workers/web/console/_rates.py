@@ -35,20 +35,24 @@ class RateMeter:
 
     def measure(self, status: Status) -> dict[str, float]:
         """Return the messages per minute of each queue that had any."""
-        totals, duration = self._find_growth(status) or _find_recent_totals(status)
+        growth = None
+        if workers := [process for process in list_running_processes(status) if process.queues]:
+            latest = max(workers, key=lambda worker: worker.seen_at)
+            latest_totals = _count_since(status, find_slot(latest.seen_at - _WINDOW))
+            self._remember_heartbeat(latest, latest_totals)
+            growth = self._find_growth(latest, latest_totals)
+        totals, duration = growth or _find_recent_totals(status)
         by_queue = Counter[str]()
         for (_, queue), number in totals.items():
             by_queue[queue] += number
         return {queue: number / (duration / _MINUTE) for queue, number in by_queue.items()}
 
-    def _find_growth(self, status: Status) -> tuple[_Totals, timedelta] | None:
-        workers = [process for process in list_running_processes(status) if process.queues]
-        if not workers:
-            return None
-        latest = max(workers, key=lambda worker: worker.seen_at)
-        totals = _count_since(status, find_slot(latest.seen_at - _WINDOW))
-        if not self._heartbeats or self._heartbeats[-1][0] != latest:
-            self._heartbeats.append((latest, totals))
+    def _remember_heartbeat(self, worker: Process, totals: _Totals) -> None:
+        if not self._heartbeats or self._heartbeats[-1][0] != worker:
+            self._heartbeats.append((worker, totals))
+
+    def _find_growth(self, latest: Process, totals: _Totals) -> tuple[_Totals, timedelta] | None:
+        """Return how much the totals have grown since an earlier heartbeat, and in what time."""
         for earlier, earlier_totals in self._heartbeats:
             duration = latest.seen_at - earlier.seen_at
             # Between two heartbeats of the same worker, all workers have reported equally often.
@@ -66,7 +70,13 @@ def _find_recent_totals(status: Status) -> tuple[_Totals, timedelta]:
 
 def _count_since(status: Status, slot: datetime) -> _Totals:
     totals = _Totals()
-    for traffic in takewhile(lambda traffic: traffic.slot >= slot, reversed(status.passed)):
-        if "." in traffic.kind or traffic.kind == "unknown":  # The channel "mail" is not the family of that name.
+    newest_first = reversed(status.passed)
+    for traffic in takewhile(lambda traffic: traffic.slot >= slot, newest_first):
+        if _is_received(traffic.kind):
             totals[traffic.slot, find_queue(traffic.kind)] += traffic.number
     return totals
+
+
+def _is_received(kind: str) -> bool:
+    """Tell a message type, such as ``ticket.opened``, from an outgoing channel, such as ``mail``. Traffic counts both."""
+    return "." in kind or kind == "unknown"

@@ -34,13 +34,13 @@ from workers.web.console import (
     search,
     suppressed_addresses,
 )
-from workers.web.console.request_context import (
-    ConsoleState,
+from workers.web.console._authentication import (
     Handler,
     redirect_signed_in,
     require_permission,
     signed_out_page,
 )
+from workers.web.console.request_context import ConsoleState
 
 ROUTES: Final[tuple[tuple[str, str, Right, Handler], ...]] = (
     ("GET", "/", "look", now.now_page),

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Sequence
+from typing import NamedTuple
 
 from starlette.responses import Response
 
@@ -13,51 +14,57 @@ from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, depths
 from workers.factory import build_management_client, examine_broker
 from workers.operator_tools import places
+from workers.settings import Settings
 from workers.web.console import safe_text
 from workers.web.console.request_context import BrokerCheck, ConsoleContext
+
+
+class _Outage(NamedTuple):
+    """Why the queues cannot be shown."""
+
+    title: str
+    text: str
 
 
 async def broker_page(context: ConsoleContext) -> Response:
     """Show each queue with its number of messages and consumers."""
     snapshot = await context.site.snapshots.latest()
     pauses_by_component = {pause.part: pause for pause in snapshot.pauses}
-    settings = context.site.settings
-    url = settings.amqp_url.get_secret_value()
-    queues: Sequence[Depth] = ()
-    failure = (
-        None if url else "PMP_AMQP_URL is not set. Set it to the URL of your RabbitMQ server, then restart the console."
-    )
-    if url:
-        try:
-            queues = await depths(url, build_management_client(settings))
-        except PmpError as error:
-            failure = str(error)
-    if failure is None:
-        title = _summarize_queues(queues, pauses_by_component.keys())
-    else:
-        title = "RabbitMQ is unavailable" if url else "RabbitMQ is not configured"
-
-    # A paused component that is neither a relay nor a scheduled job is a queue. It can be resumed while RabbitMQ is down.
-    # ``RELAYS`` has the sending services that can be paused, and ``sweeps()`` has the scheduled jobs, both by name.
-    paused_queues = set(pauses_by_component) - RELAYS.keys() - sweeps().keys()
-    queue_names = sorted({queue.name for queue in queues} | paused_queues)
+    queues, outage = await _load_queues(context.site.settings)
     last_check = context.site.examined  # The result of the last `check_broker`, or None.
     problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
     # ``remedy`` is the advice to run `pmp topology declare` if a problem calls for that, and is otherwise empty.
     advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
     return await context.page(
         "broker",
-        title,
-        why=failure,
+        outage.title if outage else _summarize_queues(queues, pauses_by_component.keys()),
+        failure=outage.text if outage else None,
         queues=queues,
         places={place.name: place for place in places.assess(snapshot, places.BrokerCounts(queues)).queues},
         pauses=pauses_by_component,
         relays=RELAYS,
-        parts=queue_names,
-        examined=last_check,
-        wrong=problems,
+        queue_names=_list_queue_names(queues, pauses_by_component.keys()),
+        last_check=last_check,
+        problems=problems,
         remedy=advice,
     )
+
+
+async def _load_queues(settings: Settings) -> tuple[Sequence[Depth], _Outage | None]:
+    url = settings.amqp_url.get_secret_value()
+    if not url:
+        advice = "PMP_AMQP_URL is not set. Set it to the URL of your RabbitMQ server, then restart the console."
+        return (), _Outage("RabbitMQ is not configured", advice)
+    try:
+        return await depths(url, build_management_client(settings)), None
+    except PmpError as error:
+        return (), _Outage("RabbitMQ is unavailable", str(error))
+
+
+def _list_queue_names(queues: Sequence[Depth], paused_names: Collection[str]) -> list[str]:
+    """Return the queues that can be paused or resumed. A paused one is listed even while RabbitMQ is down."""
+    paused_queues = set(paused_names) - RELAYS.keys() - sweeps().keys()
+    return sorted({queue.name for queue in queues} | paused_queues)
 
 
 def _summarize_queues(queues: Sequence[Depth], paused_names: Collection[str]) -> str:

@@ -8,9 +8,9 @@ from __future__ import annotations
 
 import asyncio
 from collections import Counter
-from collections.abc import AsyncIterator, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from typing import Final
 
 from starlette.responses import Response
@@ -90,15 +90,15 @@ async def cause_page(context: ConsoleContext) -> Response:
         "cause",
         _format_title(failures, failed_count),
         failures=failures,
-        number=failed_count,
+        failed_count=failed_count,
         rows=newest_letters,
-        upto=last_letter_number,
-        rehearsed=min(failed_count, REHEARSED_MAX),
+        last_letter_number=last_letter_number,
+        rehearsal_size=min(failed_count, REHEARSED_MAX),
         rehearsal=last_rehearsal,
         outcomes=_list_outcomes(last_rehearsal) if last_rehearsal else (),
-        tried=last_try,
+        last_try=last_try,
         old_relays=find_outdated_relays(status, failed) if failed else (),
-        lasts=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),  # The duration of a full replay.
+        replay_duration=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),
         step=_current_step(last_rehearsal, last_try),
     )
 
@@ -154,33 +154,44 @@ async def decide(context: ConsoleContext) -> Response:
     decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
-    return await _perform_action(context, button, letter_numbers, decision)
-
-
-async def _perform_action(
-    context: ConsoleContext, button: str, letter_numbers: Sequence[int], decision: Decision
-) -> Response:
-    site = context.site
-    cause = context.request.path_params["cause"]
-    path = f"/failures/{cause}"
-    messages = safe_text.pluralize(len(letter_numbers), "message")
-    match button:
-        case "try":
-            result = await _try_one(context, letter_numbers[0], decision)
-            site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
-            return context.redirect(path, result.text, is_refusal=not result.is_good)
-        case "replay":
-            due_times = build_replay_schedule(
-                context.now, per_second=_REPLAYS_PER_SECOND, defer_days=site.programme.policy.defer_days
-            )
-            await _start_action(context, REPLAY.perform(site.store, letter_numbers, decision, due_times))
-            return context.redirect(
-                path, f"{messages} will be replayed at a rate of {_REPLAYS_PER_SECOND:g} per second."
-            )
-        case "discard":
-            await _start_action(context, Discarder(site.store, site.programme).perform(letter_numbers, decision))
-            return context.redirect("/failures", f"{messages} will be discarded.")
+    if action := _AUDITED_ACTIONS.get(button):
+        return await action(context, cause, letter_numbers, decision)
     return context.refuse(path, "No changes were made. Please select an action.")
+
+
+async def _replay_oldest(
+    context: ConsoleContext, cause: str, letter_numbers: Sequence[int], decision: Decision
+) -> Response:
+    result = await _try_one(context, letter_numbers[0], decision)
+    context.site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
+    return context.redirect(f"/failures/{cause}", result.text, is_refusal=not result.is_good)
+
+
+async def _replay_all(
+    context: ConsoleContext, cause: str, letter_numbers: Sequence[int], decision: Decision
+) -> Response:
+    defer_days = context.site.programme.policy.defer_days
+    due_times = build_replay_schedule(context.now, per_second=_REPLAYS_PER_SECOND, defer_days=defer_days)
+    await _start_action(context, REPLAY.perform(context.site.store, letter_numbers, decision, due_times))
+    messages = safe_text.pluralize(len(letter_numbers), "message")
+    confirmation = f"{messages} will be replayed at a rate of {_REPLAYS_PER_SECOND:g} per second."
+    return context.redirect(f"/failures/{cause}", confirmation)
+
+
+async def _discard_all(
+    context: ConsoleContext, _cause: str, letter_numbers: Sequence[int], decision: Decision
+) -> Response:
+    discarder = Discarder(context.site.store, context.site.programme)
+    await _start_action(context, discarder.perform(letter_numbers, decision))
+    return context.redirect("/failures", f"{safe_text.pluralize(len(letter_numbers), 'message')} will be discarded.")
+
+
+_AUDITED_ACTIONS: Final[Mapping[str, Callable[[ConsoleContext, str, Sequence[int], Decision], Awaitable[Response]]]] = {
+    "try": _replay_oldest,
+    "replay": _replay_all,
+    "discard": _discard_all,
+}
+"""The buttons that change something, and so require a reason."""
 
 
 async def _start_action(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]]) -> None:
@@ -205,7 +216,12 @@ async def _try_one(context: ConsoleContext, letter_number: int, decision: Decisi
     were_replayed = [was_replayed async for _, was_replayed in results]
     if letter is None or were_replayed != [True]:
         return TrialResult(SafeText("Another operator has already replayed or discarded this message."), is_good=False)
-    seq: int = letter["seq"]  # The message's sequence number in the inbox.
+    return await _await_outcome(context, letter["seq"], begun_at)
+
+
+async def _await_outcome(context: ConsoleContext, seq: int, begun_at: datetime) -> TrialResult:
+    """Poll the inbox until a replayed message has an outcome, or the time is up."""
+    store = context.site.store
     while context.now - begun_at < timedelta(seconds=_TRY_SECONDS):
         message = await store.read(lambda tx: message_history.get(tx, seq))
         state = message["state"] if message is not None else "waiting"

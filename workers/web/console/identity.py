@@ -23,7 +23,8 @@ from starlette.routing import Route
 from messages.tls import current_client_context
 from workers.infrastructure.logs import list_frames
 from workers.settings.web import Right, WebSettings
-from workers.web.console.request_context import ConsoleState, redirect_signed_in, signed_out_page
+from workers.web.console._authentication import redirect_signed_in, signed_out_page
+from workers.web.console.request_context import ConsoleState
 from workers.web.console.sign_in_causes import explain_failure, explain_missing_permissions
 
 log = structlog.get_logger("pmp.web")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import AsyncIterator, Sequence
 from typing import Final
 
 from starlette.responses import Response
@@ -17,6 +17,7 @@ from store.operations.unprocessed import Received
 from workers.operator_tools.discards import Discarder, preview_discard
 from workers.operator_tools.operator_actions import (
     REPLAY,
+    Decision,
     build_replay_schedule,
     open_dead_letter,
     read_dead_letter,
@@ -47,36 +48,35 @@ async def find(context: ConsoleContext) -> Response:
         return context.refuse("/messages", _NOT_PROCESSED if has_backlog else _NOT_RECEIVED)
     if len(processed) == 1 and not in_backlog:
         return context.redirect(f"/messages/{processed[0].seq}", "One matching message was found.")
-    matches = []
-    for history in processed:
-        received_at = history.events[0].at
-        matches.append(
-            ListedMessage(
-                seq=history.seq,
-                kind=history.kind,
-                state=history.state,
-                sender=history.sender,
-                message_id=history.message_id,
-                received_at=received_at,
-            )
-        )
-    for message in in_backlog:  # These have no sequence number yet.
-        matches.append(
-            ListedMessage(
-                seq=None,
-                kind=message.kind,
-                state=RECEIVED,
-                sender=message.sender,
-                message_id=message.message_id,
-                received_at=message.received_at,
-            )
-        )
+    matches = [*map(_list_processed, processed), *map(_list_unprocessed, in_backlog)]
     return await context.page(
         "messages",
         f"{safe_text.pluralize(len(matches), 'message')} found",
         rows=[search.format_row(context, match) for match in matches],
         is_full=len(processed) == _FOUND_MAX,  # There may be more matches.
         waiting=in_backlog,
+    )
+
+
+def _list_processed(history: MessageHistory) -> ListedMessage:
+    return ListedMessage(
+        seq=history.seq,
+        kind=history.kind,
+        state=history.state,
+        sender=history.sender,
+        message_id=history.message_id,
+        received_at=history.events[0].at,
+    )
+
+
+def _list_unprocessed(message: Received) -> ListedMessage:
+    return ListedMessage(
+        seq=None,
+        kind=message.kind,
+        state=RECEIVED,
+        sender=message.sender,
+        message_id=message.message_id,
+        received_at=message.received_at,
     )
 
 
@@ -117,7 +117,7 @@ async def message_page(context: ConsoleContext, body: SafeText | None = None) ->
 async def decide(context: ConsoleContext) -> Response:
     """Rehearse, replay or discard a failed message, depending on the button that was pressed."""
     path = context.request.url.path
-    letter_number = max(context.numbers("no"), default=0)
+    letter_number = _read_letter_number(context)
     decision = context.decision()  # None if the operator gave no reason for the audit trail.
     button = context.field("do")
     if button == "rehearse":
@@ -126,19 +126,34 @@ async def decide(context: ConsoleContext) -> Response:
     if button == "audience":
         audience = await preview_discard(context.site.store, context.site.programme, [letter_number], context.now)
         return context.redirect(path, f"No changes were made. If you discard this message: {audience.describe()}")
-    if decision is None or button not in ("replay", "discard"):
-        return context.refuse(path)
-    if button == "replay":
-        due_times = build_replay_schedule(
-            context.now, per_second=1, defer_days=context.site.programme.policy.defer_days
-        )
-        results = REPLAY.perform(context.site.store, [letter_number], decision, due_times)
-        confirmation = "The message will be replayed within a few seconds."
-    else:
-        results = Discarder(context.site.store, context.site.programme).perform([letter_number], decision)
-        confirmation = "The message has been discarded."
-    were_applied = [was_applied async for _, was_applied in results]
-    if were_applied != [True]:
+    if decision is not None and button == "replay":
+        return await _replay(context, letter_number, decision)
+    if decision is not None and button == "discard":
+        return await _discard(context, letter_number, decision)
+    return context.refuse(path)
+
+
+def _read_letter_number(context: ConsoleContext) -> int:
+    """Return the number of the form's dead letter. No dead letter has the default, 0."""
+    return max(context.numbers("no"), default=0)
+
+
+async def _replay(context: ConsoleContext, letter_number: int, decision: Decision) -> Response:
+    due_times = build_replay_schedule(context.now, per_second=1, defer_days=context.site.programme.policy.defer_days)
+    results = REPLAY.perform(context.site.store, [letter_number], decision, due_times)
+    return await _confirm(context, results, "The message will be replayed within a few seconds.")
+
+
+async def _discard(context: ConsoleContext, letter_number: int, decision: Decision) -> Response:
+    results = Discarder(context.site.store, context.site.programme).perform([letter_number], decision)
+    return await _confirm(context, results, "The message has been discarded.")
+
+
+async def _confirm(context: ConsoleContext, results: AsyncIterator[tuple[int, bool]], confirmation: str) -> Response:
+    """Run an action on one dead letter, and say whether it took effect."""
+    path = context.request.url.path
+    changed_numbers = [number async for number, was_applied in results if was_applied]
+    if not changed_numbers:
         return context.refuse(path, "No changes were made. This dead letter has already been resolved.")
     return context.redirect(path, confirmation)
 
@@ -164,7 +179,7 @@ def _describe_rehearsal(rehearsal: Rehearsal) -> str:
 async def reveal(context: ConsoleContext) -> Response:
     """Record who sees the content of a failed message and why. Then show it for two minutes."""
     path = f"/messages/{context.request.path_params['seq']}"
-    letter_number = max(context.numbers("no"), default=0)
+    letter_number = _read_letter_number(context)
     decision = context.decision()
     if decision is None:
         return context.refuse(path)

@@ -11,7 +11,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from functools import partial
 from typing import Final
-from urllib.parse import parse_qs
 
 from jinja2 import Environment
 from starlette.requests import Request
@@ -36,7 +35,6 @@ from workers.web.console.safe_text import SafeText
 from workers.web.console.sessions import Session, Sessions
 from workers.web.snapshot import BrokerCounter, SnapshotCache
 
-_FORM_BYTES_MAX = 64 * 1024
 _NUMBER_DIGITS_MAX = 18
 """A longer number might not fit the database's 64-bit integers."""
 REASON_LENGTH_MAX: Final = 500
@@ -198,9 +196,9 @@ class ConsoleContext:
         text = self.site.templates.get_template(f"{template}.html").render(
             title=safe_text.sentence(title),
             pages=PAGES,
-            counts=_build_navigation_badges(snapshot),
-            here=self.request.url.path,
-            said=flash_message,
+            badges=_build_navigation_badges(snapshot),
+            current_path=self.request.url.path,
+            flash_message=flash_message,
             is_refusal=self.session.is_refusal,
             operator=safe_text.sentence(self.session.operator),
             checked_at=SafeText(format_time(self.now.astimezone(zone), seconds=True)),
@@ -240,43 +238,3 @@ def _build_navigation_badges(snapshot: Snapshot) -> dict[str, SafeText]:
     if outgoing:
         badges["/outgoing"] = safe_text.capped_number(outgoing)
     return badges
-
-
-Handler = Callable[[ConsoleContext], Awaitable[Response]]
-
-
-def require_permission(
-    site: ConsoleState, permission: Right, handler: Handler
-) -> Callable[[Request], Awaitable[Response]]:
-    """Return an endpoint that checks the session and the permission on every request."""
-    return partial(_handle_request, site, permission, handler)
-
-
-async def _handle_request(site: ConsoleState, right: Right, handler: Handler, request: Request) -> Response:
-    session = site.sessions.find(request.cookies.get(site.cookie, ""), is_refresh="x-refresh" in request.headers)
-    if session is None:
-        return signed_out_page(site, 401)
-    if right not in session.rights:
-        return HTMLResponse(site.templates.get_template("forbidden.html").render(right=SafeText(right)), 403)
-    form: Mapping[str, list[str]] = {}
-    if request.method == "POST":
-        # A form without a Content-Length counts as too large.
-        if int(request.headers.get("content-length", _FORM_BYTES_MAX + 1)) > _FORM_BYTES_MAX:
-            return HTMLResponse("The submitted form is too large.", 413)
-        form = parse_qs((await request.body()).decode("utf-8", "replace"))
-    return await handler(ConsoleContext(site, request, session, form))
-
-
-def signed_out_page(site: ConsoleState, status: int, reason: str = "") -> Response:
-    """Return the page that tells how to sign in."""
-    text = site.templates.get_template("signed_out.html").render(
-        why=safe_text.sentence(reason), has_provider=bool(site.settings.oidc_issuer)
-    )
-    return HTMLResponse(text, status)
-
-
-def redirect_signed_in(site: ConsoleState, cookie: str) -> Response:
-    """Redirect to the home page, and set the cookie of a new session."""
-    response = RedirectResponse("/", 303)
-    response.set_cookie(site.cookie, cookie, httponly=True, samesite="lax", secure=site.is_encrypted)
-    return response

@@ -30,11 +30,13 @@ _SUGGESTED_SENDERS_MAX: Final = 500
 _INVALID_VALUE: Final = "?"
 """Replaces an invalid value in a URL, because what the operator typed may be a patient's name."""
 _LABELS: Final = {"kind": "Message type", "sender": "Sender", "state": "Status", "since": "From", "until": "To"}
+_FORM_FIELDS: Final = tuple(_LABELS)
+"""The filters that the operator sets. A URL can also have the paging cursor, ``before``."""
 
 
 async def submit(context: ConsoleContext) -> Response:
     """Redirect to the URL of a search, which can be bookmarked. Only validated values get into the URL."""
-    raw_filters = {name: context.field(name) for name in _LABELS}
+    raw_filters = {name: context.field(name) for name in _FORM_FIELDS}
     return RedirectResponse(_search_url(await _sanitize_filters(context, raw_filters)), 303)
 
 
@@ -43,14 +45,14 @@ async def list_page(context: ConsoleContext) -> Response:
     query = context.request.query_params
     zone = context.site.programme.policy.zone
     raw_filters = {name: query.get(name, "").strip() for name in FIELDS}
-    filters = await _sanitize_filters(context, {name: raw_filters[name] for name in _LABELS})
+    filters = await _sanitize_filters(context, {name: raw_filters[name] for name in _FORM_FIELDS})
     try:
         _check_filter_names(query)
         results = await find_messages(context.site.store, raw_filters, zone, limit=_LISTED_MAX)
     except WrongFilter as error:
         form = await _build_form(context, filters)
         return await context.page(
-            "search", "The search could not be run", status=400, wrong=error, labels=_LABELS, form=form
+            "search", "The search could not be run", status=400, error=error, labels=_LABELS, form=form
         )
     form = await _build_form(context, filters)
     retention_days = context.site.programme.policy.inbox_days
@@ -60,15 +62,15 @@ async def list_page(context: ConsoleContext) -> Response:
     return await context.page(
         "search",
         "Messages",
-        wrong=None,
+        error=None,
         form=form,
-        days=retention_days,
+        retention_days=retention_days,
         rows=[format_row(context, message) for message in results.messages],
         in_backlog=results.in_backlog,  # The number of matches that are not processed yet.
-        cut_short=incomplete_warning,
+        incomplete_warning=incomplete_warning,
         backlog_path=backlog_url(filters),
-        older=_older_page_url(filters, results),
-        newest=first_page_url,
+        older_page_url=_older_page_url(filters, results),
+        first_page_url=first_page_url,
     )
 
 
@@ -120,7 +122,9 @@ async def _build_form(context: ConsoleContext, filters: Mapping[str, str]) -> Ma
     """Return the current values and the suggestions of the search form."""
     zone = context.site.programme.policy.zone
     senders = await context.site.store.read(lambda tx: message_search.senders(tx, limit=_SUGGESTED_SENDERS_MAX))
-    values = dict.fromkeys(_LABELS, "") | {name: value for name, value in filters.items() if value != _INVALID_VALUE}
+    values = dict.fromkeys(_FORM_FIELDS, "") | {
+        name: value for name, value in filters.items() if value != _INVALID_VALUE
+    }
     labels_by_state = {state: label for label, state in STATES.items()}
     values["state"] = labels_by_state.get(values["state"], values["state"])
     for name in ("since", "until"):

@@ -1,0 +1,76 @@
+"""Work out for each day of a report the dose of opioids, and whether a benzodiazepine overlaps with them."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import dataclass
+from datetime import date
+from itertools import groupby
+
+from messages.history_report import Fill
+from workers.patient_report.fills import (
+    has_unknown_mme,
+    is_superseded,
+    latest_possible_end,
+)
+from workers.patient_report.repeats import find_repeat_numbers, select_counted_fills
+from workers.patient_report.timeline import DAY, Scale
+
+
+@dataclass(frozen=True, slots=True)
+class DayRange:
+    """A range of consecutive days, including both ends."""
+
+    first: date
+    last: date
+
+
+@dataclass(frozen=True, slots=True)
+class MmeStep(DayRange):
+    """Days with the same daily amount of opioids. ``is_unknown``: a drug or its dose is unknown, so it may be more."""
+
+    mme: float
+    is_unknown: bool
+
+
+def find_overlaps(fills: Sequence[Fill], today: date) -> list[DayRange]:
+    """Return the days until today with an opioid and a benzodiazepine."""
+    days: dict[str, set[date]] = {"opioid": set(), "benzodiazepine": set()}
+    for fill in fills:
+        # A record is superseded if a revision with another quantity counts instead of it.
+        if fill.drug_class in days and not is_superseded(fill):
+            days[fill.drug_class].update(_list_days(fill.starts_on, min(fill.ends_on, today)))
+    runs: list[DayRange] = []
+    for day in sorted(days["opioid"] & days["benzodiazepine"]):
+        if runs and runs[-1].last == day - DAY:
+            runs[-1] = DayRange(runs[-1].first, day)
+        else:
+            runs.append(DayRange(day, day))
+    return runs
+
+
+def build_mme_steps(fills: Sequence[Fill], scale: Scale) -> list[MmeStep]:
+    """Return the daily amount of opioids as stretches of equal height."""
+    fills_by_day: dict[date, list[Fill]] = {day: [] for day in _list_days(scale.first, scale.last)}
+    for fill in fills:
+        # A drug that could not be identified may be an opioid.
+        if fill.drug_class == "opioid" or fill.is_unknown:
+            for day in _list_days(max(fill.starts_on, scale.first), min(latest_possible_end(fill), scale.last)):
+                fills_by_day[day].append(fill)
+    # A repeat must not double the dose.
+    repeats = find_repeat_numbers(fills)
+    levels = {day: _sum_daily_mme(select_counted_fills(day_fills, repeats)) for day, day_fills in fills_by_day.items()}
+    steps = []
+    for (mme, is_unknown), stretch in groupby(levels, levels.__getitem__):
+        days = list(stretch)
+        steps.append(MmeStep(days[0], days[-1], mme, is_unknown))
+    return steps
+
+
+def _sum_daily_mme(fills: Sequence[Fill]) -> tuple[float, bool]:
+    """Return the MME of a day with these fills, and whether it may be more."""
+    return round(sum(fill.mme_per_day or 0.0 for fill in fills), 1), any(map(has_unknown_mme, fills))
+
+
+def _list_days(first: date, last: date) -> list[date]:
+    return [first + DAY * number for number in range((last - first).days + 1)]
