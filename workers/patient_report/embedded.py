@@ -6,11 +6,11 @@ Its stylesheet is scoped, so it does not affect the rest of the page, apart from
 from __future__ import annotations
 
 import re
+from collections.abc import Mapping
 from datetime import tzinfo
 from functools import cache
 from typing import Final
 
-from jinja2 import Environment
 from markupsafe import Markup
 
 from messages.history_report import HistoryAnswer, HistoryReport
@@ -45,23 +45,23 @@ def report_article(
         report = with_time_zone(report, zone)
     # In the templates, ``v`` is the view model and ``r`` the report. ``answer.persons`` are the similar patients.
     variables = {"v": build_view(report, answer.persons), "r": report, "animal": answer.animal, "add_form": add_form}
-    heading = _render("heading.html", **variables)
+    heading = _render("heading.html", variables)
     if controls is None:
-        return _ARTICLE.format(heading, _render("content.html", **variables))
-    summary = _render("summary.jinja", **variables)
-    details = _render("content.html", environment_without_summary(), **variables)
+        return _ARTICLE.format(heading, _render("content.html", variables))
+    summary = _render("summary.jinja", variables)
+    details = _render("content.html", variables, omits_summary=True)
     return _DIVIDED_ARTICLE.format(heading, summary, controls, details)
 
 
 def running_head(report: HistoryReport) -> Markup:
     """Return the CSS that prints the patient's name on each page. It must stand in the page, and never in a cached file."""
-    return _render("running_head.css", r=report)
+    return _render("running_head.css", {"r": report})
 
 
 @cache
 def stylesheet() -> str:
     """Return the report's CSS, limited to its article."""
-    rules = theme() + str(_render("page.css") + _render("report.css"))
+    rules = theme() + str(_render("page.css", {}) + _render("report.css", {}))
     return _RESET + _SELECTORS.sub(_scope_selector_list, rules)
 
 
@@ -76,6 +76,7 @@ def _scope_selector(selector: str) -> str:
     return ".report" if selector in (":root", "body") else f".report {selector}"
 
 
-def _render(name: str, templates: Environment | None = None, /, **variables: object) -> Markup:
-    template = (templates or environment()).get_template(name)
-    return Markup(template.render(**variables))  # noqa: S704 - the templates escape what they place
+def _render(name: str, variables: Mapping[str, object], *, omits_summary: bool = False) -> Markup:
+    """Render a template. ``omits_summary`` leaves out the summary that ``content.html`` begins with."""
+    templates = environment_without_summary() if omits_summary else environment()
+    return Markup(templates.get_template(name).render(variables))  # noqa: S704 - the templates escape what they place
