@@ -15,6 +15,7 @@ from messages.asap.dispensing import NDC
 from messages.fill_columns._columns import (
     AMOUNTS,
     AS_IS,
+    COLUMNS,
     FIELDS,
     INDEX,
     get_asap_type,
@@ -23,6 +24,7 @@ from messages.values.identifiers import NCPDP_LENGTH, is_digits
 
 _ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
+_LONG_NUMBER_INDEXES: Final = tuple(INDEX[column] for column in _LONG_NUMBERS)
 _FORMATTED_NUMBER: Final = re.compile(r"[0-9]+\.0|[1-9][0-9]{0,2}(,[0-9]{3})+")
 """How pandas writes a column of whole numbers that has an empty cell, and how a spreadsheet groups thousands."""
 _IDENTIFIER_ENDINGS: Final = ("npi", "ncpdp", "dea_suffix", "zip", ".id", "_id", "_number", "rxnorm.code", "qualifier")
@@ -61,10 +63,9 @@ def remove_formatting(number: str) -> str:
 
 def check_numbers(cells: Sequence[str], ndc_digits: int) -> None:
     """Raise ``WrongCell`` for a number that a spreadsheet has rounded or stripped of its leading zeros."""
-    for column in _LONG_NUMBERS:
-        number = cells[INDEX[column]]
-        if "E+" in number and _ROUNDED.fullmatch(number):
-            raise WrongCell(column, f"a spreadsheet has rounded this number. {_REMEDY}")
+    for index in _LONG_NUMBER_INDEXES:
+        if "E+" in cells[index] and _ROUNDED.fullmatch(cells[index]):
+            raise WrongCell(COLUMNS[index], f"a spreadsheet has rounded this number. {_REMEDY}")
 
     product_id = cells[INDEX["product_id"]]
     is_short_product_id = len(product_id) < ndc_digits and is_digits(product_id)

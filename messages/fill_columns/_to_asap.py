@@ -95,10 +95,11 @@ class FillRows:
                     raise WrongCell(COLUMNS[index], str(error)) from None
 
     def _join_segments(self, cells: Sequence[str], *, is_as_is: bool) -> str:
-        *texts, air = (
+        texts = [
             f"{name}{SEPARATOR}{SEPARATOR.join(pick(cells)).rstrip(SEPARATOR)}"
             for name, pick in self._cell_pickers.items()
-        )
+        ]
+        air = texts.pop()
         if ingredients := cells[INDEX[INGREDIENTS]]:
             texts += _build_ingredient_segments(ingredients, is_as_is=is_as_is)
         if air != f"AIR{SEPARATOR}":  # An empty AIR segment is omitted.
@@ -110,7 +111,7 @@ class FillRows:
 def _copy_printable_cells(row: Sequence[str]) -> list[str]:
     """Return the cells with spaces in place of control characters, and with the cell at ``_EMPTY_CELL_INDEX``."""
     cells = [*row, ""]
-    return cells if "".join(cells).isprintable() else [cell.translate(_CONTROLS_TO_SPACES) for cell in cells]
+    return cells if "".join(row).isprintable() else [cell.translate(_CONTROLS_TO_SPACES) for cell in cells]
 
 
 def _encode_status_and_product_type(cells: list[str]) -> None:
