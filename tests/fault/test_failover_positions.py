@@ -24,6 +24,7 @@ from tests.helpers.tcp_proxy import TcpProxy
 from workers import factory
 from workers.history_client import HistoryClient
 from workers.recovery.change_records import ChangeRecordWriter
+from workers.scheduler._projected_messages import MessageProjector
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 
@@ -169,14 +170,14 @@ async def test_a_step_of_the_projection_writes_nothing_that_it_read_on_the_old_s
     await SearchOffice(store).read_all()
     await cluster.stop_replication()
     await bring(store, record("lost"))
-    read_backlog = TreatmentsProjection._read_backlog
+    read_backlog = MessageProjector._read_backlog
 
     async def read_and_fail_over(*arguments):
         backlog = await read_backlog(*arguments)
         await cluster.fail_over()
         return backlog
 
-    monkeypatch.setattr(TreatmentsProjection, "_read_backlog", read_and_fail_over)
+    monkeypatch.setattr(MessageProjector, "_read_backlog", read_and_fail_over)
     with pytest.raises(StoreAway):
         await projection.run_once()
     assert await databases.rows(store, "SELECT count(*) FROM patient_records") == [(0,)]

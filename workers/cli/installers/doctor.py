@@ -10,7 +10,7 @@ from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, load_site_settings, r
 from workers.cli.installers._view_check import examine_views
 from workers.cli.output import print_json, print_line, print_wrapped
 from workers.command_support.terminal import print_notice
-from workers.factory import examine_broker, examine_configuration
+from workers.operator_tools.site_checks import examine_broker, examine_configuration
 from workers.settings import Settings
 from workers.settings.overrides import list_overridden_settings
 from workers.startup.email_check import build_checked_renderer

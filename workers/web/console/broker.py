@@ -12,8 +12,9 @@ from messages.errors import PmpError
 from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, depths
-from workers.factory import build_management_client, examine_broker
+from workers.factory import build_management_client
 from workers.operator_tools import places
+from workers.operator_tools.site_checks import examine_broker
 from workers.settings import Settings
 from workers.web.console import safe_text
 from workers.web.console.request_context import BrokerCheck, ConsoleContext
