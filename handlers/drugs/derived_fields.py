@@ -145,28 +145,14 @@ def find_drug_substances(drug: Drug) -> tuple[Substance, ...]:
 
 def derive_fields(entry: Drug, route: str, is_extended: bool) -> Drug:
     """Return the drug with the fields that follow from its substances. ``entry`` has its source's schedule and class."""
-    ingredient, strength_text, form = entry.composition
+    label = entry.composition
     substances = find_drug_substances(entry)
-    names = parse_ingredient_names(ingredient)
-    strengths = _validate_strengths(parse_ingredient_strengths(ingredient, strength_text), form, route)
-    amounts = tuple(strength.amount(name) for name, strength in strengths.items())  # mg per unit, mL, gram or hour
-    # Normalize the wording, unless the label says more than the parsed strengths do.
-    # A strength's ``measure`` is the text after its value, such as "mg/5 mL".
-    # ``read_strength`` returns each strength in the label's text, and there should be one for each ingredient.
-    if strengths and len(read_strength(strength_text)) == len(names):
-        names = list(strengths)
-        strength_text = format_strength([(strength.value, strength.measure) for strength in strengths.values()])
-
-    # ``per`` is what the milligrams refer to. Only a patch has a strength per hour.
-    is_patch = any(amount.per == "h" for amount in amounts)
-    if is_patch and not route:
-        route = "transdermal"
-    if is_extended or is_patch or _is_too_strong_for_immediate_release(amounts):
-        release = "extended"
-        form = _name_extended_form(form)
-    else:
-        release = "immediate" if form else ""
-
+    strengths = _validate_strengths(parse_ingredient_strengths(label.ingredient, label.strength), label.form, route)
+    amounts = tuple(strength.amount(name) for name, strength in strengths.items())
+    names, strength_text = _normalize_wording(label, strengths)
+    is_patch = any(amount.per == "h" for amount in amounts)  # Only a patch has a strength per hour.
+    release = _derive_release(label.form, amounts, is_extended=is_extended or is_patch)
+    form = _name_extended_form(label.form) if release == "extended" else label.form
     schedule = _derive_schedule(entry.schedule, substances, names, amounts, form)
     drug_class = _derive_class(entry.drug_class, substances, names)
     return replace(
@@ -175,11 +161,25 @@ def derive_fields(entry: Drug, route: str, is_extended: bool) -> Drug:
         drug_class=drug_class,
         composition=Composition("/".join(names), strength_text, form),
         amounts=amounts,
-        route=route,
+        route="transdermal" if is_patch and not route else route,
         release=release,
         is_sedative=_is_sedative(substances, drug_class),
         is_hidden=_is_hidden(substances, schedule, drug_class),
     )
+
+
+def _normalize_wording(label: Composition, strengths: Mapping[str, LabelStrength]) -> tuple[Sequence[str], str]:
+    """Return the ingredients' names and the strength as text. A label that says more than was parsed keeps its wording."""
+    names = parse_ingredient_names(label.ingredient)
+    if not strengths or len(read_strength(label.strength)) != len(names):
+        return names, label.strength
+    return list(strengths), format_strength([(strength.value, strength.measure) for strength in strengths.values()])
+
+
+def _derive_release(form: str, amounts: Sequence[Amount], *, is_extended: bool) -> str:
+    if is_extended or _is_too_strong_for_immediate_release(amounts):
+        return "extended"
+    return "immediate" if form else ""
 
 
 def _name_extended_form(form: str) -> str:
@@ -227,25 +227,33 @@ def _is_hidden(substances: Sequence[Substance], schedule: str, drug_class: str) 
 
 def _validate_strengths(strengths: Mapping[str, LabelStrength], form: str, route: str) -> dict[str, LabelStrength]:
     """Return the strengths by ingredient if a product of this form can have them, and otherwise nothing."""
-    allowed_units = None if route == "injection" else _STRENGTH_UNITS_BY_COUNTING_UNIT.get(infer_quantity_unit(form))
-    validated = dict(strengths)
-    for name, strength in strengths.items():
-        substances = find_substances(name)
-        is_opioid = any(substance.drug_class == "opioid" for substance in substances)
-        is_patch = route == "transdermal" or strength.of in ("h", "day")  # ``of`` is the unit of the denominator
-        if is_opioid and is_patch:
-            # What a patch contains is not what it releases, so only an hourly rate is of use.
-            if not strength.is_hourly and not _is_fentanyl_patch_rate(name, strength):
-                return {}
-            # ``size`` is the number in the denominator, so this makes the strength a rate per one hour.
-            validated[name] = strength._replace(size=Decimal(1), of="h")
-        amount = validated[name].amount(name)
-        if allowed_units and amount.per not in allowed_units:
+    validated = {}
+    for name, listed in strengths.items():
+        strength = _as_hourly_rate(name, listed) if _is_opioid_patch(name, listed, route) else listed
+        if strength is None or not _is_plausible(name, strength.amount(name), form, route):
             return {}
-        # Each substance has a range of plausible strengths.
-        if not all(substance.allows(amount) for substance in substances):
-            return {}
+        validated[name] = strength
     return {} if _are_strengths_swapped(validated) else validated
+
+
+def _is_opioid_patch(name: str, strength: LabelStrength, route: str) -> bool:
+    is_patch = route == "transdermal" or strength.of in ("h", "day")
+    return is_patch and any(substance.drug_class == "opioid" for substance in find_substances(name))
+
+
+def _as_hourly_rate(name: str, strength: LabelStrength) -> LabelStrength | None:
+    """Return what a patch releases in an hour, or None if the label does not say. What it contains is of no use."""
+    if strength.is_hourly or _is_fentanyl_patch_rate(name, strength):
+        return strength._replace(size=Decimal(1), of="h")
+    return None
+
+
+def _is_plausible(name: str, amount: Amount, form: str, route: str) -> bool:
+    """Return whether an ingredient's amount has a unit that fits the form, and is within the range of its substance."""
+    allowed_units = None if route == "injection" else _STRENGTH_UNITS_BY_COUNTING_UNIT.get(infer_quantity_unit(form))
+    if allowed_units and amount.per not in allowed_units:
+        return False
+    return all(substance.allows(amount) for substance in find_substances(name))
 
 
 def _is_fentanyl_patch_rate(name: str, strength: LabelStrength) -> bool:

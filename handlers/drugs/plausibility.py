@@ -26,6 +26,8 @@ _SCHEDULED_DAYS_MAX: Final = 186
 _USUAL_DAYS: Final = 30
 _USUAL_QUANTITIES: Final = ((1, 1800), (1, 180), (3, 30), (6, 60))
 """A month of most products, of strong ones, of weekly patches and of three-day patches. These affect only the speed."""
+_QUANTITY_FIELD: Final = "CDI04"
+_UNIT_FIELD: Final = "CDI05"
 
 
 class Portion(NamedTuple):
@@ -70,7 +72,8 @@ def find_quantity_doubt(portions: tuple[Portion, ...], days: int, *, is_compound
     daily_units = [count_daily_units(portion.drug, Decimal(portion.quantity), days) for portion in corrected]
     unit_doses = [daily_dose(portion.drug, "1", portion.unit, 1).mme or 0 for portion in corrected]
     literal_mme = sum((units * mme for units, mme in zip(daily_units, unit_doses, strict=True)), Decimal(0))
-    is_excessive = is_implausible and any(daily_units)
+    has_too_few_patches = not any(daily_units)  # They count as none, because they cannot cover the days.
+    is_excessive = is_implausible and not has_too_few_patches
     return QuantityDoubt(is_excessive, literal_mme, has_wrong_unit)
 
 
@@ -97,7 +100,12 @@ def _is_implausible(portion: Portion, days: int) -> bool:
     drug, quantity, unit = portion
     if get_quantity_unit(drug) == "g":  # The weight of a cream or a powder may be that of its base or its package.
         return False
-    return not _has_dose(drug, quantity, unit, days) and _has_dose(drug, "1", unit, 1)
+    return not _has_dose(drug, quantity, unit, days) and _has_computable_dose(drug, unit)
+
+
+def _has_computable_dose(drug: Drug, unit: str) -> bool:
+    """Return whether the product has a dose for any quantity in this unit, by trying one unit for one day."""
+    return _has_dose(drug, "1", unit, days=1)
 
 
 def _has_dose(drug: Drug, quantity: str, unit: str, days: int) -> bool:
@@ -131,18 +139,25 @@ def list_compound_opioids(
     """Return the opioids that went into a compound, if their quantities are certain.
 
     The quantities are uncertain for a cream, which is not swallowed, and for a partial fill, whose ingredients may be those of
-    the whole prescription. They are also uncertain if an ingredient has no unit or repeats the quantity of the mixture.
+    the whole prescription. ``ingredients`` has a function for each NDC that reads that ingredient's fields by their ASAP codes.
     """
     mixture = read_fill_key(key)
     if UNIT_NAMES.get(unit) == "g" or mixture.partial_fill or len(ingredients) != len(ndcs):
         return ()
     portions = (
-        Portion(complete_drug(table[ndc]), quantity=canonical_quantity(read_field("CDI04")), unit=read_field("CDI05"))
+        Portion(
+            complete_drug(table[ndc]),
+            quantity=canonical_quantity(read_field(_QUANTITY_FIELD)),
+            unit=read_field(_UNIT_FIELD),
+        )
         for ndc, read_field in zip(ndcs, ingredients, strict=True)
         if ndc in table
     )
     opioids = tuple(portion for portion in portions if portion.drug.drug_class == "opioid")
-    for opioid in opioids:
-        if opioid.drug.route != "oral" or not opioid.unit or opioid.quantity in ("", mixture.quantity):
-            return ()
-    return opioids
+    return opioids if all(_is_certain(opioid, mixture.quantity) for opioid in opioids) else ()
+
+
+def _is_certain(ingredient: Portion, mixture_quantity: str) -> bool:
+    """Return whether an ingredient is an oral drug with a unit, and with a quantity that is not just the whole mixture's."""
+    has_own_quantity = ingredient.quantity not in ("", mixture_quantity)
+    return ingredient.drug.route == "oral" and bool(ingredient.unit) and has_own_quantity

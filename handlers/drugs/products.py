@@ -1,4 +1,4 @@
-"""Classify a product from a row of the FDA's directory, an entry that an operator typed, or an old stored row (rule 44).
+"""Classify a product from a row of the FDA's directory, or from an entry that an operator typed (rule 44).
 
 A product is monitored, not monitored, or unknown. A monitored one gets a schedule (the DEA's level of control, II to V), a
 class (such as opioid), a route and a strength. ``derived_fields.py`` derives these from its substances. Each difference
@@ -32,7 +32,7 @@ from handlers.drugs.substances import (
     is_harmless,
     split_words,
 )
-from store.dispensing.drugs import Drug
+from store.dispensing.drugs import Composition, Drug
 
 _NAME_CHARS_MAX: Final = 120
 _FDA_CLASS: Final = re.compile(r"(opioid) agonist|(benzodiazepine)s? \[|nervous system (stimulant)", re.IGNORECASE)
@@ -63,6 +63,14 @@ class Classification(NamedTuple):
 _NOT_MONITORED: Final = Classification("not_monitored")
 
 
+class _Names(NamedTuple):
+    """The texts of an FDA row in which a monitored substance can appear, as they are in the file."""
+
+    substances: str
+    generic: str
+    brand: str
+
+
 class _IngredientCells(NamedTuple):
     """The FDA's three parallel, semicolon-separated lists. The last two are empty if the strengths cannot be trusted."""
 
@@ -82,17 +90,18 @@ class WrongValue(ValueError):
 
 def classify_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
     """Classify a row of the FDA's ``product.txt``."""
-    substance_text = row.get("SUBSTANCENAME") or ""
-    generic_name = row.get("NONPROPRIETARYNAME") or ""
-    brand_name = row.get("PROPRIETARYNAME") or ""
+    names = _Names(
+        substances=row.get("SUBSTANCENAME") or "",
+        generic=row.get("NONPROPRIETARYNAME") or "",
+        brand=row.get("PROPRIETARYNAME") or "",
+    )
     schedule_text = (row.get("DEASCHEDULE") or "").strip()
-    # This is a brand, word stem or substance name that suggests a monitored substance, or an empty string.
-    suspicious_word = find_suspect_word(f"{substance_text};{generic_name};{brand_name}")
+    suspicious_word = find_suspect_word(";".join(names))
     if not (suspicious_word or schedule_text):
-        return _classify_unsuspicious_row(row, substance_text, generic_name, brand_name)
+        return _classify_unsuspicious_row(row, names)
 
     fda_schedule = read_schedule(schedule_text) or ""
-    classification = _classify_by_substances(ndc, row, fda_schedule, substance_text, generic_name, brand_name)
+    classification = _classify_by_substances(ndc, row, fda_schedule, names)
     if classification is not None:
         return classification
     if suspicious_word:
@@ -101,26 +110,26 @@ def classify_product(ndc: str, row: Mapping[str, str | None]) -> Classification:
 
 
 def _classify_by_substances(
-    ndc: str, row: Mapping[str, str | None], fda_schedule: str, substance_text: str, generic_name: str, brand_name: str
+    ndc: str, row: Mapping[str, str | None], fda_schedule: str, names: _Names
 ) -> Classification | None:
     """Classify a row that may be monitored. Return None if it has neither a usable substance nor a schedule."""
-    listed_substances = find_substances(substance_text)
-    name_substances = find_substances(generic_name) or find_substances(brand_name)
-    cells = _read_ingredient_cells(row, substances=substance_text or generic_name or brand_name)
+    listed_substances = find_substances(names.substances)
+    name_substances = find_substances(names.generic) or find_substances(names.brand)
+    cells = _read_ingredient_cells(row, substances=names.substances or names.generic or names.brand)
 
     if listed_substances:
         is_homeopathic = not fda_schedule and _HOMEOPATHIC_UNIT_PREFIX in cells.units
         if is_homeopathic:
             return _classify_homeopathic(listed_substances)
         if missing_name := _find_unlisted_substance(listed_substances, name_substances):
-            completed_cells, note = _add_unlisted_substance(substance_text, missing_name)
+            completed_cells, note = _add_unlisted_substance(names.substances, missing_name)
             return _classify_fda_row(ndc, row, fda_schedule, completed_cells, note)
         return _classify_fda_row(ndc, row, fda_schedule, cells)
 
     # A kit has no substances, and some scheduled rows have a wrong one.
-    is_name_more_reliable = bool(fda_schedule) or not substance_text.strip()
+    is_name_more_reliable = bool(fda_schedule) or not names.substances.strip()
     if name_substances and is_name_more_reliable:
-        inferred_cells, note = _infer_ingredients(generic_name, name_substances)
+        inferred_cells, note = _infer_ingredients(names.generic, name_substances)
         return _classify_fda_row(ndc, row, fda_schedule, inferred_cells, note)
     return _classify_fda_row(ndc, row, fda_schedule, cells) if fda_schedule else None
 
@@ -180,17 +189,15 @@ def _find_unlisted_substance(listed_substances: Sequence[Substance], name_substa
     return ""
 
 
-def _classify_unsuspicious_row(
-    row: Mapping[str, str | None], substance_text: str, generic_name: str, brand_name: str
-) -> Classification:
+def _classify_unsuspicious_row(row: Mapping[str, str | None], names: _Names) -> Classification:
     """Classify a row without a schedule in which no word suggests a monitored substance."""
-    if not substance_text.strip():
-        words = set(split_words(generic_name))
+    if not names.substances.strip():
+        words = set(split_words(names.generic))
         is_over_the_counter = "OTC" in (row.get("PRODUCTTYPENAME") or "")
-        is_kit_with_only_a_brand = generic_name == brand_name and not words.isdisjoint(_KIT_WORDS)
+        is_kit_with_only_a_brand = names.generic == names.brand and not words.isdisjoint(_KIT_WORDS)
         if (is_kit_with_only_a_brand and not is_over_the_counter) or words <= _KIT_WORDS:
             return _classify_as_unknown("no ingredients are listed")
-    if "Opioid Agonist" in (row.get("PHARM_CLASSES") or "") and not is_harmless(substance_text):
+    if "Opioid Agonist" in (row.get("PHARM_CLASSES") or "") and not is_harmless(names.substances):
         return _classify_as_unknown("the FDA classifies this product as an opioid but lists no schedule")
     return _NOT_MONITORED
 
@@ -228,23 +235,10 @@ def _classify_formulation(
     """Classify a product without its NDC and name. This is cached, because many companies sell the same formulation."""
     composition = read_composition(cells.substances, cells.strengths, cells.units, form)
     substances = find_substances(cells.substances)
-    # A decontrolled substance is one that is no longer scheduled.
     if not fda_schedule and all(substance.is_decontrolled for substance in substances):
         return _NOT_MONITORED
     fda_class = _parse_fda_class(fda_classes)
-    # Unscheduled drugs such as insulin are reported however small the supply is, but not for animals.
-    is_any_supply = not fda_schedule and all(substance.is_any_supply for substance in substances)
-    entry = Drug(
-        ndc="",
-        name="",
-        schedule=fda_schedule,
-        drug_class="" if substances else fda_class,
-        # With "over_48_hours", a fill must be reported only if its supply lasts more than 48 hours.
-        monitoring="any_supply" if is_any_supply else "over_48_hours",
-        for_animals=not is_any_supply,
-        composition=composition,
-    )
-    # This derives the real schedule and class from the substances, and parses the strength.
+    entry = _build_entry(fda_schedule, fda_class, composition, substances)
     drug = derive_fields(entry, infer_route(form, routes), is_extended)
 
     if substances:
@@ -252,19 +246,34 @@ def _classify_formulation(
     else:
         text = f"the FDA lists Schedule {fda_schedule}, but {composition.ingredient} is not a recognized controlled substance"
         notes = [ProductNote("disagreeing", text)]
-    fda_strength = composition.strength
-    # A strength in mcg may have been reinterpreted: "25 mcg/72 h" on a fentanyl patch must mean 25 mcg per hour.
-    is_patch_strength_reinterpreted = (
-        drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength
-    )
+    # The strength of an unrecognized substance cannot be judged, so it stays as the FDA lists it.
     if substances and _is_strength_missing(drug):
-        notes.append(_build_strength_note(fda_strength))
+        notes.append(_build_strength_note(composition.strength))
         drug = replace(drug, composition=drug.composition._replace(strength=""))
-    elif is_patch_strength_reinterpreted:
-        notes.append(
-            ProductNote("corrected", f"the strength {fda_strength} was interpreted as {drug.composition.strength}")
-        )
+    elif _is_reinterpreted_patch(drug, composition.strength):
+        text = f"the strength {composition.strength} was interpreted as {drug.composition.strength}"
+        notes.append(ProductNote("corrected", text))
     return Classification("monitored", drug, tuple(notes))
+
+
+def _build_entry(fda_schedule: str, fda_class: str, composition: Composition, substances: Sequence[Substance]) -> Drug:
+    """Return a formulation as the FDA describes it, with the rule for which of its fills must be reported."""
+    # Unscheduled drugs such as insulin are reported however small the supply is, but not for animals.
+    is_any_supply = not fda_schedule and all(substance.is_any_supply for substance in substances)
+    return Drug(
+        ndc="",
+        name="",
+        schedule=fda_schedule,
+        drug_class="" if substances else fda_class,
+        monitoring="any_supply" if is_any_supply else "over_48_hours",
+        for_animals=not is_any_supply,
+        composition=composition,
+    )
+
+
+def _is_reinterpreted_patch(drug: Drug, fda_strength: str) -> bool:
+    """Return whether a patch's strength was read as an hourly rate, as "25 mcg/72 h" of fentanyl must be."""
+    return drug.route == "transdermal" and drug.composition.strength != fda_strength and "mcg" in fda_strength
 
 
 def _parse_fda_class(fda_classes: str) -> str:

@@ -34,26 +34,39 @@ def apply_strengths(
 
     ``monitored_drugs`` has the monitored drugs by NDC. A package's strength takes precedence over its product's.
     """
-    drugs = dict(monitored_drugs)
-    for ndc in strengths.keys() - monitored_drugs.keys():
-        product = monitored_drugs.get(ndc[:-PACKAGE_DIGITS])
-        if product is not None:  # the package needs an entry of its own, to hold its strength
-            drugs[ndc] = replace(product, ndc=ndc)
-
+    drugs = {**monitored_drugs, **_build_package_entries(monitored_drugs, strengths)}
     listed_drugs = []
     for ndc, drug in drugs.items():
-        product_ndc = ndc[:-PACKAGE_DIGITS]
-        new_composition = strengths.get(ndc)
-        if new_composition is None and not _has_own_strength(drug, monitored_drugs.get(product_ndc)):
-            new_composition = strengths.get(product_ndc)
-        if new_composition is not None:
+        product = monitored_drugs.get(_get_product_code(ndc))
+        if new_composition := _choose_composition(ndc, drug, product, strengths):
             composition = _merge_compositions(drug.composition, new_composition)
             # Without ``amounts``, everything that depends on the composition is derived again.
             listed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
-
-    product_ndcs = {ndc[:-PACKAGE_DIGITS] for ndc in drugs}
-    unmatched_ndcs = strengths.keys() - drugs.keys() - product_ndcs
+    unmatched_ndcs = strengths.keys() - drugs.keys() - set(map(_get_product_code, drugs))
     return listed_drugs, sorted(unmatched_ndcs)
+
+
+def _get_product_code(ndc: str) -> str:
+    """Return the code of a package's product. For a product's own code, the result is too short to match any entry."""
+    return ndc[:-PACKAGE_DIGITS]
+
+
+def _build_package_entries(drugs: Mapping[str, Drug], strengths: Mapping[str, Composition]) -> dict[str, Drug]:
+    """Return an entry for each listed package that only its product covers so far, so that it can hold its own strength."""
+    return {
+        ndc: replace(product, ndc=ndc)
+        for ndc in strengths.keys() - drugs.keys()
+        if (product := drugs.get(_get_product_code(ndc))) is not None
+    }
+
+
+def _choose_composition(
+    ndc: str, drug: Drug, product: Drug | None, strengths: Mapping[str, Composition]
+) -> Composition | None:
+    """Return the table's row for a drug: its own, or else its product's, unless the drug is known to differ from that."""
+    if ndc in strengths:
+        return strengths[ndc]
+    return None if _has_own_strength(drug, product) else strengths.get(_get_product_code(ndc))
 
 
 def _has_own_strength(package: Drug, product: Drug | None) -> bool:
@@ -100,8 +113,13 @@ def _parse_row(row: Row, column_count: int, ndc_digits: int) -> tuple[str, Compo
     strength = _parse_strength(strength_text)
     if strength is None:
         raise _build_error(line, "strength", f"must be a number from {_MIN_STRENGTH} to {_MAX_STRENGTH}")
+    return ndc, _build_composition(ingredient, strength)
+
+
+def _build_composition(ingredient: str, strength: Decimal) -> Composition:
+    """Give a strength its unit. It is in milligrams, except for an ingredient such as ``fentanyl_patch``."""
     unit = "mcg/h" if ingredient.endswith("_patch") else "mg"
-    return ndc, Composition(ingredient=ingredient.removesuffix("_patch"), strength=f"{strength:f} {unit}")
+    return Composition(ingredient=ingredient.removesuffix("_patch"), strength=f"{strength:f} {unit}")
 
 
 def _parse_strength(text: str) -> Decimal | None:

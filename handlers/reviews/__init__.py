@@ -21,9 +21,6 @@ Words with a special meaning:
 * An *episode* is a period in which a threshold is reached, apart from short gaps. A *crossing* is the resulting alert for one
   prescriber, which is ``raised_on`` the day when the threshold was reached, and ``noticed_on`` the day when we detected it.
 * A prescriber's *number* is a DEA number or an NPI. To *attribute* a record is to decide which account it belongs to.
-* A ``RecordKey`` identifies a fill: dispenser, prescription number, date filled, fill number, quantity and partial fill.
-* A supply is used from ``starts_on`` to ``ends_on``, and ``same_as`` is the key of the record that it may repeat.
-* ``has_duty`` is 0 for an exempt fill or an animal's. ``since`` often maps each patient to the first day of a recount.
 
 Read the main modules in this order:
 

@@ -66,6 +66,15 @@ class _Use(NamedTuple):
     origin: Origin
 
 
+class _Episode(NamedTuple):
+    """The part of an episode that can cause alerts, which leaves out the days that only imported fills cover."""
+
+    period: _Period
+    levels: Sequence[Level]
+    """The levels at which the threshold is reached, without those of the short gaps."""
+    uses: Sequence[_Use]
+
+
 def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, since: date) -> Iterator[PrescriberAlert]:
     """Yield the alerts of one rule. Days before ``since`` are ignored, unless the threshold is still reached then."""
     supplies = fills.supplies
@@ -80,8 +89,13 @@ def find_prescriber_alerts(rule: Rule, fills: CountedFills, policy: Policy, sinc
     for supply in supplies:
         if days := find_counted_period(rule, supply, policy):
             uses.append(_Use(days[0], days[1], supply, fills.origins[supply.key]))
-    for episode in _join_runs(runs):
-        yield from _find_episode_alerts(rule, episode, all_levels, uses, fills, policy)
+    for episode_runs in _join_runs(runs):
+        if episode := _build_episode(episode_runs, uses):
+            if rule == "daily_mme":
+                rises = _find_rises(episode, all_levels, uses)
+            else:  # The other rules have a single stage, without a dose.
+                rises = [DoseRise(episode.period.first_on, mme_tenths=0, lowered_baseline=None)]
+            yield from _find_episode_alerts(rule, episode, rises, fills, policy)
 
 
 def _join_runs(runs: Iterable[_Run]) -> list[list[_Run]]:
@@ -95,51 +109,41 @@ def _join_runs(runs: Iterable[_Run]) -> list[list[_Run]]:
     return episodes
 
 
+def _find_rises(episode: _Episode, all_levels: Iterable[Level], all_uses: Iterable[_Use]) -> list[DoseRise]:
+    """Return the beginning of each stage. Gaps and imported fills cause no alert, but they do show the earlier dose."""
+    first_on, last_on = episode.period
+    levels_with_gaps = [level for level in all_levels if first_on <= level.first_on <= last_on]
+    alert_days = {level.first_on for level in episode.levels}
+    return list(find_dose_rises(levels_with_gaps, alert_days, [use.supply for use in all_uses]))
+
+
 def _find_episode_alerts(
-    rule: Rule,
-    runs: Sequence[_Run],
-    all_levels: Iterable[Level],
-    uses: Sequence[_Use],
-    fills: CountedFills,
-    policy: Policy,
+    rule: Rule, episode: _Episode, rises: Sequence[DoseRise], fills: CountedFills, policy: Policy
 ) -> Iterator[PrescriberAlert]:
-    levels, episode_uses = _skip_imported_days(runs, uses)
-    if not levels:
-        return
-    last_on = runs[-1][-1].last_on
-    if rule == "daily_mme":
-        episode_levels = [level for level in all_levels if levels[0].first_on <= level.first_on <= last_on]
-        alert_days = {level.first_on for level in levels}
-        rises = list(find_dose_rises(episode_levels, alert_days, [use.supply for use in uses]))
-    else:  # The other rules have a single stage, without a dose.
-        rises = [DoseRise(levels[0].first_on, mme_tenths=0, lowered_baseline=None)]
-    stages = _periods_from([rise.rose_on for rise in rises], last_on)
-    for rise, stage_uses in zip(rises, _split_uses(episode_uses, stages), strict=True):
+    stages = _periods_from([rise.rose_on for rise in rises], episode.period.last_on)
+    for rise, stage_uses in zip(rises, _split_uses(episode.uses, stages), strict=True):
         start_days = sorted(use.first_on for use in stage_uses)
         new_fill_days = sorted(use.first_on for use in stage_uses if use.origin == "new")
-        for own_uses in _group_by_prescriber(stage_uses):
-            first_use = own_uses[0]
+        for prescriber_uses in _group_by_prescriber(stage_uses):
+            first_use = prescriber_uses[0]
             risk = Risk(
                 persons=fills.persons,
-                first_on=levels[0].first_on,
-                last_on=last_on,
-                # These are the last days on which any fill, and a new fill, began to count while one of this prescriber's did.
-                continued_on=_find_latest_day(start_days, own_uses) or first_use.first_on,
-                new_fill_on=_find_latest_day(new_fill_days, own_uses),
+                first_on=episode.period.first_on,
+                last_on=episode.period.last_on,
+                continued_on=_find_latest_day(start_days, prescriber_uses) or first_use.first_on,
+                new_fill_on=_find_latest_day(new_fill_days, prescriber_uses),
                 mme_tenths=rise.mme_tenths,
                 rose_on=rise.rose_on,
                 lowered_baseline=rise.lowered_baseline,
                 is_certain=fills.is_certain,
-                # This is set if only imported fills, or those from before the last software upgrade, raised the alert.
                 predates_upgrade=first_use.first_on not in new_fill_days,
-                # The alert is listed for this many days after ``continued_on``.
                 window_days=policy.alert_window_days,
             )
             yield PrescriberAlert(rule, first_use.first_on, first_use.supply, risk)
 
 
-def _skip_imported_days(runs: Sequence[_Run], uses: Iterable[_Use]) -> tuple[list[Level], list[_Use]]:
-    """Return the levels and uses of each run, from the first day on which a fill that was not imported counts.
+def _build_episode(runs: Sequence[_Run], uses: Iterable[_Use]) -> _Episode | None:
+    """Keep each run from the first day on which a fill that was not imported counts. Return None if no day is left.
 
     The previous system has already announced what imported fills alone caused. The prescribers whose fills began a run are
     kept, even if those fills have ended by then.
@@ -158,7 +162,9 @@ def _skip_imported_days(runs: Sequence[_Run], uses: Iterable[_Use]) -> tuple[lis
                 kept_uses.append(
                     use._replace(first_on=max(use.first_on, begins_on), last_on=max(use.last_on, begins_on))
                 )
-    return kept_levels, kept_uses
+    if not kept_levels:
+        return None
+    return _Episode(_Period(kept_levels[0].first_on, periods[-1].last_on), kept_levels, kept_uses)
 
 
 def _periods_from(first_days: Sequence[date], last_on: date) -> list[_Period]:

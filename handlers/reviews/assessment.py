@@ -14,6 +14,7 @@ from dataclasses import dataclass
 from datetime import date
 from itertools import accumulate, permutations
 from operator import attrgetter
+from typing import NamedTuple
 
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Level, Rule, calculate_levels, find_counted_period, find_reached_runs
@@ -77,6 +78,18 @@ class Span:
         return supply.received_on <= self.last_on and supply.may_end_on >= self.first_on
 
 
+class _Question(NamedTuple):
+    """Whether these supplies reach the threshold of one rule during a span."""
+
+    rule: Rule
+    supplies: Sequence[Supply]
+    span: Span
+    policy: Policy
+
+    def find_counted_period(self, supply: Supply) -> _Period | None:
+        return find_counted_period(self.rule, supply, self.policy)
+
+
 def assess(
     rule: Rule, supplies: Sequence[Supply], span: Span, policy: Policy, *, is_whole: bool = True
 ) -> RuleAssessment:
@@ -84,14 +97,15 @@ def assess(
 
     ``is_whole`` is false if the patient may have supplies other than these.
     """
-    levels = _list_levels(span, rule, supplies, policy)
-    periods = [_summarize_run(rule, run, supplies, span, policy) for run in find_reached_runs(levels)]
+    question = _Question(rule, supplies, span, policy)
+    levels = _list_levels(question)
+    periods = [_summarize_run(question, run) for run in find_reached_runs(levels)]
     if rule == "opioid_with_benzodiazepine":
         highest = sum(period.value for period in periods)
     else:
         highest = max((level.value for level in levels), default=0)
     unassessed = _find_incomplete_supplies(rule, supplies, span, is_reached=bool(periods))
-    unassessed += _find_decisive_repeats(rule, supplies, periods, span, policy)
+    unassessed += _find_decisive_repeats(question, periods)
     return RuleAssessment(
         rule=rule,
         times=periods,
@@ -129,10 +143,11 @@ def _may_hide_mme(supply: Supply) -> bool:
     return lacks_dose(supply) or (supply.is_doubted and bool(daily_mme(supply)))
 
 
-def _list_levels(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Policy) -> list[Level]:
+def _list_levels(question: _Question) -> list[Level]:
     """Return the levels of a rule, cut to the assessed days."""
+    span = question.span
     levels = []
-    for level in calculate_levels(rule, supplies, policy):
+    for level in calculate_levels(question.rule, question.supplies, question.policy):
         if level.last_on < span.first_on or level.first_on > span.last_on:
             continue
         if level.first_on < span.first_on or level.last_on > span.last_on:
@@ -144,15 +159,39 @@ def _list_levels(span: Span, rule: Rule, supplies: Sequence[Supply], policy: Pol
     return levels
 
 
-def _find_decisive_repeats(
-    rule: Rule, supplies: Sequence[Supply], periods: Sequence[ReachedPeriod], span: Span, policy: Policy
-) -> list[Supply]:
+def _summarize_run(question: _Question, run: Sequence[Level]) -> ReachedPeriod:
+    """Describe a run by its peak day, or by today if it is still going on."""
+    rule, supplies, span, policy = question
+    first_on = run[0].first_on
+    last_on = run[-1].last_on
+    if span.is_today and last_on == span.last_on:
+        level = run[-1]
+        day = last_on
+    else:
+        level = max(run, key=attrgetter("value"))
+        day = level.first_on
+    causes = []
+    for supply in supplies:
+        if counted_period := find_counted_period(rule, supply, policy):
+            counted_from, counted_until = counted_period
+            if counted_from <= day <= counted_until:
+                causes.append(supply)
+    if rule == "opioid_with_benzodiazepine":
+        overlap_days = (last_on - first_on).days + 1
+        return ReachedPeriod(first_on, last_on, overlap_days, causes)
+    if rule == "daily_mme":
+        causes = [supply for supply in causes if daily_mme(supply)]
+    return ReachedPeriod(first_on, last_on, level.value, causes)
+
+
+def _find_decisive_repeats(question: _Question, periods: Sequence[ReachedPeriod]) -> list[Supply]:
     """Return the possible duplicates that would reach the threshold in an additional period if they were separate fills.
 
     A repeat is a record that may report the same fill as the record named in its ``same_as``. A superseded record and its
     revision are certainly one fill, so each is tried without the other.
     """
-    if not any(supply.is_repeat and find_counted_period(rule, supply.as_dispensed(), policy) for supply in supplies):
+    supplies = question.supplies
+    if not any(supply.is_repeat and question.find_counted_period(supply.as_dispensed()) for supply in supplies):
         return []
     scenarios = [[supply for supply in supplies if not supply.is_superseded]]
     revision_keys = {supply.same_as for supply in supplies if supply.is_superseded}
@@ -161,30 +200,23 @@ def _find_decisive_repeats(
     decisive: dict[RecordKey, Supply] = {}
     for scenario in scenarios:
         as_separate_fills = adjust_for_refills(scenario, counts_repeats=True)
-        for supply in _find_causes_of_additional_periods(rule, supplies, as_separate_fills, periods, span, policy):
+        for supply in _find_causes_of_additional_periods(question, as_separate_fills, periods):
             decisive[supply.key] = supply
     return list(decisive.values())
 
 
 def _find_causes_of_additional_periods(
-    rule: Rule,
-    supplies: Sequence[Supply],
-    as_separate_fills: Sequence[Supply],
-    periods: Sequence[ReachedPeriod],
-    span: Span,
-    policy: Policy,
+    question: _Question, as_separate_fills: Sequence[Supply], periods: Sequence[ReachedPeriod]
 ) -> list[Supply]:
     """Return the possible duplicates that make ``as_separate_fills`` reach the threshold outside the known periods."""
-    possible_runs = find_reached_runs(_list_levels(span, rule, as_separate_fills, policy))
+    possible_runs = find_reached_runs(_list_levels(question._replace(supplies=as_separate_fills)))
     additional_periods = _find_additional_periods(possible_runs, known=periods)
     if not additional_periods:
         return []
-    # These are the days on which the rule would count each supply.
-    period_by_key: dict[RecordKey, _Period] = {}
-    for supply in as_separate_fills:
-        if counted_period := find_counted_period(rule, supply, policy):
-            period_by_key[supply.key] = counted_period
-    duplicates = [supply for supply in supplies if supply.same_as and supply.key in period_by_key]
+    period_by_key = {
+        supply.key: period for supply in as_separate_fills if (period := question.find_counted_period(supply))
+    }
+    duplicates = [supply for supply in question.supplies if supply.same_as and supply.key in period_by_key]
     direct_causes = [supply for supply in duplicates if _overlaps_any(period_by_key[supply.key], additional_periods)]
     if not direct_causes:  # The duplicates cause the additional periods by deferring a later fill.
         return duplicates
@@ -214,32 +246,6 @@ def _overlaps_any(period: _Period, others: Sequence[_Period]) -> bool:
     return other_last_on >= first_on
 
 
-def _summarize_run(
-    rule: Rule, run: Sequence[Level], supplies: Iterable[Supply], span: Span, policy: Policy
-) -> ReachedPeriod:
-    """Describe a run by its peak day, or by today if it is still going on."""
-    first_on = run[0].first_on
-    last_on = run[-1].last_on
-    if span.is_today and last_on == span.last_on:
-        level = run[-1]
-        day = last_on
-    else:
-        level = max(run, key=attrgetter("value"))
-        day = level.first_on
-    causes = []
-    for supply in supplies:
-        if counted_period := find_counted_period(rule, supply, policy):
-            counted_from, counted_until = counted_period
-            if counted_from <= day <= counted_until:
-                causes.append(supply)
-    if rule == "opioid_with_benzodiazepine":
-        overlap_days = (last_on - first_on).days + 1
-        return ReachedPeriod(first_on, last_on, overlap_days, causes)
-    if rule == "daily_mme":
-        causes = [supply for supply in causes if daily_mme(supply)]
-    return ReachedPeriod(first_on, last_on, level.value, causes)
-
-
 def _find_overlaps_if_deferred(supplies: Sequence[Supply], span: Span) -> list[Supply]:
     """Return the supplies of unknown strength that could make an opioid overlap a benzodiazepine.
 
@@ -258,7 +264,6 @@ def _find_possible_days(supplies: Sequence[Supply], drug_class: str, span: Span)
     """Return the days that a class may cover, as ordinals, and its supplies of unknown strength that may cause a deferral."""
     in_class = [supply for supply in supplies if supply.holds(drug_class)]
     uncertain = _find_uncertain_refills(in_class)
-    # ``WAITING_SHARE`` is 4, so this is a quarter of the longest supply.
     deferral_days = max(supply.days for supply in in_class) // WAITING_SHARE if uncertain else 0
     days: set[int] = set()
     for supply in in_class:

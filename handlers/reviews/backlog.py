@@ -16,6 +16,7 @@ from handlers.patients.names import encode_name_sounds
 from handlers.patients.normalization import read_identity
 from handlers.reviews.projection import read_patient_record
 from store.accounts.prescriber_numbers import NumberPair
+from store.contract import Row
 from store.patients.identities import IdentityRow
 from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
@@ -26,7 +27,7 @@ _SLICE_MIN = 500  # The rows in one transaction. On SQLite, patient reports wait
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
 _VARIANTS_MAX = 2500  # A name variant takes less than half the time of a record.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
-_STATUS_COLUMNS = slice(-3, None)  # Each row of a page ends with state, revision and known_as.
+_STATUS_COLUMNS = slice(-3, None)  # These are state, revision and known_as. A slice is faster than three names.
 
 
 @dataclass(slots=True)
@@ -39,7 +40,7 @@ class Backlog:
     """The sequence numbers of messages that may take effect later."""
     _new: list[tuple[str, bytes | Review]] = field(default_factory=list)
     """The new records (packed) and reviews, each with its patient key for sorting."""
-    _written: list[tuple[str, bytes]] = field(default_factory=list)
+    _variants: list[tuple[str, bytes]] = field(default_factory=list)
     """The name variants (packed) that may be new, each with its birth date for sorting."""
     _changed: dict[RecordKey, PatientRecord | None] = field(default_factory=dict)
     """The current version of each revised record, or None if it was voided."""
@@ -56,25 +57,30 @@ class Backlog:
         self._new += [(review.patient_key, review) for review in page.reviews]
         for row in page.records:
             record = read_patient_record(row)
-            # The last column is the patient key under which this name variant is already stored, if it is.
-            state, revision, stored_patient_key = row[_STATUS_COLUMNS]
-            is_active = state == "active"
-            # The first version of a record has revision 1. A record that is not active was voided.
-            if revision > 1:
-                self._changed[record.key] = record if is_active else None
-            elif is_active:
-                # ``marshal`` accepts only plain tuples, and slicing makes one.
-                self._new.append((record.patient_key, marshal.dumps(record[:])))
-            if not is_active:
-                continue
-            # The NPI is the prescriber's National Provider Identifier.
-            if npi := row["prescriber_npi"]:
-                self._number_pairs.add((record.prescriber, npi))
-            if stored_patient_key != record.patient_key:
-                # This is the patient's entry for the search index.
-                variant = read_identity(row, record.patient_key)
-                phonetic_codes = encode_name_sounds(variant.last_name, variant.first_name)
-                self._written.append((variant.born_on, marshal.dumps((*variant, phonetic_codes))))
+            state, revision, variant_patient_key = row[_STATUS_COLUMNS]
+            is_first_version = revision <= 1
+            if state == "active":
+                self._add_record(record, is_first_version=is_first_version)
+                if npi := row["prescriber_npi"]:
+                    self._number_pairs.add((record.prescriber, npi))
+                is_variant_stored = variant_patient_key == record.patient_key
+                if not is_variant_stored:
+                    self._add_name_variant(row, record.patient_key)
+            elif not is_first_version:
+                self._changed[record.key] = None
+
+    def _add_record(self, record: PatientRecord, *, is_first_version: bool) -> None:
+        if is_first_version:
+            # ``marshal`` accepts only plain tuples, and slicing makes one.
+            self._new.append((record.patient_key, marshal.dumps(record[:])))
+        else:
+            self._changed[record.key] = record
+
+    def _add_name_variant(self, row: Row, patient_key: str) -> None:
+        """Keep the patient's entry for the search index."""
+        variant = read_identity(row, patient_key)
+        phonetic_codes = encode_name_sounds(variant.last_name, variant.first_name)
+        self._variants.append((variant.born_on, marshal.dumps((*variant, phonetic_codes))))
 
     def list_number_pairs(self) -> list[NumberPair]:
         """Return each DEA number and NPI that an active record has together."""
@@ -84,19 +90,19 @@ class Backlog:
 
     def identities(self) -> Iterator[list[IdentityRow]]:
         """Yield the name variants that may be new, for one transaction at a time."""
-        for batch in _sort_into_batches(self._written, _VARIANTS_MAX):
-            variants = (marshal.loads(packed) for packed in batch)  # noqa: S302 - packed by ``add``
+        for entries in _sort_into_slices(self._variants, _VARIANTS_MAX):
+            variants = (marshal.loads(packed) for packed in entries)  # noqa: S302 - packed by ``add``
             yield list(dict.fromkeys(variants))  # Each of a new patient's fills brings the same variant.
 
     def new(self, *, is_import: bool = False) -> Iterator[tuple[list[PatientRecord], list[Review]]]:
         """Yield the new records and reviews, for one transaction at a time. An import is a large backlog that comes in parts."""
-        for batch in _sort_into_batches(self._new, _SLICE_MAX, size_min=_SLICE_MAX if is_import else _SLICE_MIN):
+        for entries in _sort_into_slices(self._new, _SLICE_MAX, size_min=_SLICE_MAX if is_import else _SLICE_MIN):
             records = [
                 PatientRecord._make(marshal.loads(item))  # noqa: S302 - packed by ``add``
-                for item in batch
+                for item in entries
                 if isinstance(item, bytes)
             ]
-            reviews = [item for item in batch if not isinstance(item, bytes)]
+            reviews = [item for item in entries if not isinstance(item, bytes)]
             yield records, reviews
 
     def changed(self) -> Iterator[dict[RecordKey, PatientRecord | None]]:
@@ -106,8 +112,8 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _sort_into_batches(items: list[tuple[str, T]], size_max: int, *, size_min: int = _SLICE_MIN) -> Iterator[list[T]]:
-    """Sort pairs of a key and a value in place, and yield the values in batches."""
+def _sort_into_slices(items: list[tuple[str, T]], size_max: int, *, size_min: int = _SLICE_MIN) -> Iterator[list[T]]:
+    """Sort pairs of a key and a value in place, and yield the values in slices."""
     items.sort(key=itemgetter(0))
     size = min(max(len(items) // _SLICES, size_min), size_max)
     for start in range(0, len(items), size):

@@ -10,14 +10,15 @@ is added to the baseline, up to the highest dose that was announced. So the retu
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
 from itertools import repeat
 from typing import Final, NamedTuple
 
 from handlers.reviews.clinical_alerts import Level
-from handlers.reviews.regimens import find_regimens, sum_returned_mme
+from handlers.reviews.regimens import Use, find_regimens, sum_returned_mme
 from handlers.reviews.supply import Supply, daily_mme
 from store.patients.alert_notices import has_risen_by_half
 
@@ -41,6 +42,39 @@ class _Dose(NamedTuple):
     taken_on: date
 
 
+@dataclass(slots=True)
+class _RiseTracker:
+    """Follows the doses of one alert from day to day."""
+
+    regimens: Sequence[Sequence[Use]]
+    baseline: _Dose
+    last_announced_tenths: int = 0
+    highest_announced_tenths: int = 0
+
+    def find_rise(self, dose: _Dose) -> DoseRise | None:
+        """Return the rise that a dose would be, if any."""
+        # Returned drugs can only raise the baseline, so most doses need no search for them.
+        if not has_risen_by_half(self.baseline.mme_tenths, dose.mme_tenths):
+            return None
+        returned_mme = sum_returned_mme(self.regimens, paused_on=self.baseline.taken_on, today=dose.taken_on)
+        reference_tenths = min(self.baseline.mme_tenths + _to_tenths(returned_mme), self.highest_announced_tenths)
+        if not has_risen_by_half(reference_tenths, dose.mme_tenths):
+            return None
+        is_lowered = reference_tenths < self.last_announced_tenths
+        return DoseRise(dose.taken_on, dose.mme_tenths, lowered_baseline=reference_tenths if is_lowered else None)
+
+    def announce(self, dose: _Dose) -> None:
+        """Make the dose of a rise the new baseline."""
+        self.baseline = dose
+        self.last_announced_tenths = dose.mme_tenths
+        self.highest_announced_tenths = max(self.highest_announced_tenths, dose.mme_tenths)
+
+    def lower_baseline(self, held: _Dose) -> None:
+        """Make a dose that has held for 14 days the baseline, if it is lower."""
+        if held.mme_tenths < self.baseline.mme_tenths:
+            self.baseline = held
+
+
 def find_dose_rises(
     levels: Iterable[Level], alert_days: Collection[date], opioids: Collection[Supply]
 ) -> Iterator[DoseRise]:
@@ -55,22 +89,23 @@ def find_dose_rises(
     if not all_levels:
         return
     began_on = all_levels[0].first_on
-    regimens = find_regimens(supply for supply in opioids if supply.counted_on and supply.counted_on[1] >= began_on)
-    announced = highest_announced = 0
-    baseline = _Dose(0, began_on)
+    regimens = find_regimens(supply for supply in opioids if _lasts_until(supply, began_on))
+    tracker = _RiseTracker(regimens, baseline=_Dose(0, began_on))
     for level, held in zip(all_levels, _find_held_doses(all_levels, opioids), strict=True):
-        today = level.first_on
-        dose = _to_tenths(level.value)
-        if today in alert_days and has_risen_by_half(baseline.mme_tenths, dose):
-            returned = _to_tenths(sum_returned_mme(regimens, paused_on=baseline.taken_on, today=today))
-            reference = min(baseline.mme_tenths + returned, highest_announced)
-            if has_risen_by_half(reference, dose):
-                yield DoseRise(today, dose, lowered_baseline=reference if reference < announced else None)
-                announced = dose
-                highest_announced = max(highest_announced, dose)
-                baseline = _Dose(dose, today)
-        if held is not None and held.mme_tenths < baseline.mme_tenths:
-            baseline = held
+        dose = _Dose(_to_tenths(level.value), level.first_on)
+        if level.first_on in alert_days and (rise := tracker.find_rise(dose)):
+            yield rise
+            tracker.announce(dose)
+        if held is not None:
+            tracker.lower_baseline(held)
+
+
+def _lasts_until(supply: Supply, day: date) -> bool:
+    period = supply.counted_on
+    if period is None:
+        return False
+    _first_on, last_on = period
+    return last_on >= day
 
 
 def _find_held_doses(levels: Iterable[Level], opioids: Iterable[Supply]) -> Iterator[_Dose | None]:

@@ -1,7 +1,7 @@
 """Find the searches that excuse a missed review, because they were for the right person under another spelling (rule 107).
 
-An excuse only withholds an accusation. Twins' names can differ as little as a typo does, so it moves no due date. It is also
-withheld itself in these cases:
+An excuse keeps a prescription from being listed as one without a review. It moves no due date, because twins' names can differ
+as little as a typo does. A search is no excuse in these cases:
 
 - The search listed the patient as a choice. Opening that report would have been a review.
 - A similar searched name has records of its own, and they do not show the same person.
@@ -104,36 +104,45 @@ async def _may_be_confused(tx: Transaction, candidate: _Candidate) -> bool:
     """Return whether a searched name may be another person's, by the records or by an administrator's decision."""
     if not candidate.others:
         return False
+    return await _may_differ_by_records(tx, candidate) or await _was_kept_apart(tx, candidate)
+
+
+async def _may_differ_by_records(tx: Transaction, candidate: _Candidate) -> bool:
     own_variants = candidate.patient.forms
     counts = ValueFrequencies()
     for other in candidate.others:
         other_variants = other.forms
-        await load_value_frequencies(tx, own_variants | other_variants, counts)
+        await load_value_frequencies(tx, own_variants | other_variants, counts)  # This adds to ``counts``.
         verdicts = [compare(own, variant, counts) for own, variant in product(own_variants, other_variants)]
         if any(map(_shows_two_people, verdicts)) or not any(_shows_one_person(one, counts) for one in verdicts):
             return True
+    return False
+
+
+async def _was_kept_apart(tx: Transaction, candidate: _Candidate) -> bool:
+    """Return whether an administrator has declined to merge the patient with one of the others."""
     declined = await proposals.load_matches(tx, [candidate.patient.decided_id], "declined")
     declined_ids = {patient_id for match in declined for patient_id in (match.patient_id, match.other_id)}
-    parted_ids = await patients.find_patient_ids(tx, declined_ids)
-    return any(other.decided_id in parted_ids.values() for other in candidate.others)
+    current_id_by_declined_id = await patients.find_patient_ids(tx, declined_ids)
+    return any(other.decided_id in current_id_by_declined_id.values() for other in candidate.others)
 
 
 def _shows_two_people(verdict: ComparisonResult) -> bool:
-    _last, _first, _birth, sex, *_ = verdict.levels
+    _last, _first, _birth, sex, _middle, _suffix, _number = verdict.levels
     return verdict.is_contradicted or sex == "other"
 
 
 def _shows_one_person(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
     """Return whether alerts count two records together, unless they have twins' names and no common ID number."""
-    *_, number = verdict.levels
+    _last, _first, _birth, _sex, _middle, _suffix, number = verdict.levels
     return verdict.counts_together and (number == "equal" or not _has_names_of_twins(verdict, counts))
 
 
 def _has_names_of_twins(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
     """Return whether the first names are two names in their own right, like Maria and Marie but unlike Cheryl and Cheryyl."""
-    _last, level, *_ = verdict.levels
+    _last, first, _birth, _sex, _middle, _suffix, _number = verdict.levels
     names = ["".join(variant.first) for variant in verdict.forms]
-    if level == "equal" or (level == "nickname" and not differ_by_typo(*names)):
+    if first == "equal" or (first == "nickname" and not differ_by_typo(*names)):
         return False
     are_listed = [all(map(is_listed_first_name, variant.first)) for variant in verdict.forms]
     # Twins' names often rhyme, and a typo is rarely in the first letter.

@@ -37,7 +37,7 @@ from handlers.reviews.treatments import DAY
 
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
-_ROUTINE_SHARE: Final = 10
+_ROUTINE_DIVISOR: Final = 10
 """A refill in the last tenth of the days dispensed, such as on day 28 of 30, is ordinary however often it happens."""
 _MONTH_DAYS_MIN: Final = 28
 """Four weeks count as a month's supply too, although three days are a little more than a tenth of them."""
@@ -237,11 +237,15 @@ class _Timeline:
         days_early = _days_early(previous, fill)
         routine_days = _routine_early_days(previous)
         usual_prescriber = self._usual_prescriber.get(fill.medicine_key)
-        if fill.prescriber in (previous.prescriber, usual_prescriber):
-            if link.daily_mg < earlier.daily_mg:  # This is a taper. A new lowest dose resets the total.
-                return 0 if link.daily_mg < earlier.lowest_mg else gained_days
-            if days_early <= routine_days:
-                return max(gained_days - routine_days, 0) if link.refill_key == earlier.refill_key else gained_days
+        is_own_prescriber = fill.prescriber in (previous.prescriber, usual_prescriber)
+        is_taper = is_own_prescriber and link.daily_mg < earlier.daily_mg
+        is_routine = is_own_prescriber and days_early <= routine_days
+        if is_taper:
+            is_new_lowest_dose = link.daily_mg < earlier.lowest_mg
+            return 0 if is_new_lowest_dose else gained_days
+        if is_routine:
+            is_same_refill = link.refill_key == earlier.refill_key
+            return max(gained_days - routine_days, 0) if is_same_refill else gained_days
         if days_early <= _CONTINUATION_DAYS:
             return max(gained_days + days_early, 0)
         return gained_days
@@ -274,45 +278,47 @@ def _place_continuation(earlier: _Link, link: _Link, gained_days: int) -> None:
 
 
 def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
-    """Place a fill after the earlier supply, so that their doses do not add up. On shared days the higher dose counts.
-
-    A patient who is always two days early saves up at most a quarter of a supply. Beyond that the fill is shortened, so that
-    the dose does not double and the last day does not drift into the future.
-
-    ``Supply.placed`` returns a copy that is used on other days. Its ``days_cut`` shortens the supply. ``days_early`` and
-    ``days_saved`` tell the reader of a report what was left of the previous supply, and of all earlier supplies together.
-    ``days_early`` is None for a fill that does not count as early, so that the report shows no early refill.
-    """
+    """Place a fill after the earlier supply, so that their doses do not add up. On shared days the higher dose counts."""
     previous = earlier.supply
     fill = link.supply
     days_left = _days_left(previous, fill.received_on)
-    days_early = max(_days_early(previous, fill), 0)
     earlier.is_followed = True
     link.gained_days = min(gained_days, days_left)
     link.lowest_mg = min(earlier.lowest_mg, earlier.daily_mg)
-    if _are_consecutive_partial_fills(previous, fill):
+    if _are_consecutive_partial_fills(previous, fill):  # The report must not show the next part as an early refill.
         link.supply = fill.placed(starts_on=previous.ends_on + DAY, days_early=None, days_cut=0)
     elif link.daily_mg > earlier.daily_mg and _is_ending(previous, fill) and previous.starts_on < fill.received_on:
-        # A higher dose starts at once, and the previous supply ends on the day before.
-        earlier.supply = previous.placed(
-            starts_on=previous.starts_on,
-            days_early=previous.days_early,
-            days_cut=previous.days_cut + days_left,
-            days_saved=previous.days_saved,
-        )
-        # A negative cut lengthens the fill, so that it covers all the days that the previous supply has lost.
-        days_cut = min(fill.days - days_left, 0)
-        link.supply = fill.placed(
-            starts_on=fill.received_on, days_early=days_early or None, days_cut=days_cut, days_saved=days_left
-        )
+        earlier.supply = _end_early(previous, days_left)
+        link.supply = _place_higher_dose(previous, fill, days_left)
     else:
-        excess_days = days_left - previous.days // WAITING_SHARE
-        # The cut removes the saved days beyond a quarter of a supply. A fill loses no more days than it was itself early, and
-        # keeps at least one.
-        days_cut = max(min(excess_days, days_early, fill.days - 1), 0)
-        link.supply = fill.placed(
-            starts_on=previous.ends_on + DAY, days_early=days_early or None, days_cut=days_cut, days_saved=days_left
-        )
+        link.supply = _place_deferred(previous, fill, days_left)
+
+
+def _end_early(supply: Supply, days: int) -> Supply:
+    return supply.placed(supply.starts_on, supply.days_early, supply.days_cut + days, supply.days_saved)
+
+
+def _place_higher_dose(earlier: Supply, fill: Supply, days_left: int) -> Supply:
+    """Return the fill starting on the day received, and covering all the days that were left of the earlier supply."""
+    days_early = max(_days_early(earlier, fill), 0)
+    days_added = max(days_left - fill.days, 0)
+    return fill.placed(
+        starts_on=fill.received_on, days_early=days_early or None, days_cut=-days_added, days_saved=days_left
+    )
+
+
+def _place_deferred(earlier: Supply, fill: Supply, days_left: int) -> Supply:
+    """Return the fill starting on the day after the earlier supply ends.
+
+    A patient who is always two days early saves up at most a quarter of a supply. Beyond that the fill is shortened, so that
+    the last day does not drift into the future. It loses no more days than it was itself early, and keeps at least one.
+    """
+    days_early = max(_days_early(earlier, fill), 0)
+    excess_days = days_left - earlier.days // WAITING_SHARE
+    days_cut = max(min(excess_days, days_early, fill.days - 1), 0)
+    return fill.placed(
+        starts_on=earlier.ends_on + DAY, days_early=days_early or None, days_cut=days_cut, days_saved=days_left
+    )
 
 
 def _place_overlap(earlier: Supply, fill: Supply, days_saved: int) -> Supply:
@@ -340,7 +346,7 @@ def _are_consecutive_partial_fills(earlier: Supply, later: Supply) -> bool:
 def _routine_early_days(supply: Supply) -> int:
     """Return how many days early the refill of a supply may be every time."""
     days_min = _CONTINUATION_DAYS if supply.days >= _MONTH_DAYS_MIN else 0
-    return max(supply.days // _ROUTINE_SHARE, days_min)
+    return max(supply.days // _ROUTINE_DIVISOR, days_min)
 
 
 def _days_early(earlier: Supply, fill: Supply) -> int:

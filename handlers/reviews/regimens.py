@@ -11,7 +11,7 @@ Use is measured in the calendar days that it covers, so overlapping fills add no
 from __future__ import annotations
 
 from collections import deque
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date
 from decimal import Decimal
 from itertools import pairwise
@@ -58,14 +58,23 @@ def find_regimens(opioids: Iterable[Supply]) -> list[list[Use]]:
     # Ordinary refills are linked first, so that no other drug seems to replace a supply that was simply refilled.
     _link(uses, predecessors, _is_refill)
     _link(uses, predecessors, _may_continue)
-    first_indexes: dict[int, int] = {}
-    regimens: dict[int, list[Use]] = {}
+    return _group_into_regimens(uses, predecessors)
+
+
+def _group_into_regimens(uses: Sequence[Use], predecessors: Mapping[int, int]) -> list[list[Use]]:
+    """Put each use into the regimen of its predecessor. One without a predecessor, or with a higher dose, begins a new one."""
+    regimens: list[list[Use]] = []
+    regimen_by_index: dict[int, list[Use]] = {}
     for index, use in enumerate(uses):
         earlier = predecessors.get(index)
-        if earlier is not None and use.mme < uses[earlier].mme * _SAME_DOSE_FACTOR:
-            first_indexes[index] = first_indexes[earlier]
-        regimens.setdefault(first_indexes.setdefault(index, index), []).append(use)
-    return list(regimens.values())
+        if earlier is None or use.mme >= uses[earlier].mme * _SAME_DOSE_FACTOR:
+            regimen: list[Use] = []
+            regimens.append(regimen)
+        else:
+            regimen = regimen_by_index[earlier]
+        regimen.append(use)
+        regimen_by_index[index] = regimen
+    return regimens
 
 
 def sum_returned_mme(regimens: Iterable[Sequence[Use]], *, paused_on: date, today: date) -> Decimal:
@@ -73,16 +82,19 @@ def sum_returned_mme(regimens: Iterable[Sequence[Use]], *, paused_on: date, toda
 
     That is a supply after a pause, or an early refill that overlaps as others did before.
     """
-    total = Decimal(0)
-    for regimen in regimens:
-        doses = [use.mme for use in regimen if use.covers(today)]
-        if doses and regimen[0].first_on < paused_on and not _has_become_lasting(regimen, paused_on, today):
-            earlier = [use for use in regimen if use.first_on < paused_on and use.mme < max(doses) * _SAME_DOSE_FACTOR]
-            has_overlapped = any(use.covers(refill.first_on) for use, refill in pairwise(earlier))
-            usual_count = 2 if has_overlapped else 1
-            paused_count = sum(use.covers(paused_on) for use in regimen)
-            total += sum(doses[paused_count:usual_count])
-    return total
+    return sum((_find_returned_mme(regimen, paused_on, today) for regimen in regimens), Decimal(0))
+
+
+def _find_returned_mme(regimen: Sequence[Use], paused_on: date, today: date) -> Decimal:
+    doses = [use.mme for use in regimen if use.covers(today)]
+    if not doses or regimen[0].first_on >= paused_on or _has_become_lasting(regimen, paused_on, today):
+        return Decimal(0)
+    earlier = [use for use in regimen if use.first_on < paused_on and use.mme < max(doses) * _SAME_DOSE_FACTOR]
+    has_overlapped = any(use.covers(refill.first_on) for use, refill in pairwise(earlier))
+    usual_count = 2 if has_overlapped else 1
+    remaining_count = sum(use.covers(paused_on) for use in regimen)
+    # As many supplies as remained during the pause never left, and those beyond the usual number are new.
+    return sum(doses[remaining_count:usual_count], Decimal(0))
 
 
 def _has_become_lasting(regimen: Sequence[Use], paused_on: date, today: date) -> bool:
@@ -138,11 +150,11 @@ def _is_near(earlier: Use, use: Use) -> bool:
 
 def _is_same_drug(earlier: Use, use: Use) -> bool:
     # A colleague may write the refill, so the prescriber does not matter.
-    return earlier.supply.same_drug[1:] == use.supply.same_drug[1:]
+    return earlier.supply.strength_key == use.supply.strength_key
 
 
 def _is_same_ingredient(earlier: Use, use: Use) -> bool:
-    return earlier.supply.medicine_key[0] == use.supply.medicine_key[0]
+    return earlier.supply.ingredient_key == use.supply.ingredient_key
 
 
 def _is_refill(earlier: Use, use: Use) -> bool:

@@ -6,6 +6,7 @@ import calendar
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from datetime import date, timedelta
+from itertools import product
 
 from pydantic import JsonValue
 
@@ -27,28 +28,6 @@ from store.reviews.reviews import Prescriber
 from store.reviews.treatments import Treatment
 
 _ROLE_CHANGED = Withhold("the recipient's role has changed")
-
-
-@reminder("review.due_digest")
-async def _check_due_reviews(email: QueuedEmail) -> Variables | Withhold:
-    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
-        return _ROLE_CHANGED
-    current = await refresh_review_reminder(email.tx, email.owner, email.variables, email.today, email.policy)
-    return current or NO_LONGER_TRUE
-
-
-# Each day's email has other alerts, so they are no series.
-@reminder("review.alert_digest", key=rf"(?P<owner>.+):{DAY}")
-async def _check_clinical_alerts(email: QueuedEmail) -> Variables | Withhold:
-    """Discard the email only if the prescriber has read the alerts, and none is left."""
-    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
-        return _ROLE_CHANGED
-    numbers = await reviews.load_prescriber_numbers(email.tx, email.owner)
-    raised_from = email.policy.local_date(email.mail.created_at) - timedelta(days=email.policy.alert_window_days)
-    tomorrow = email.today + timedelta(days=1)
-    if await unread_alerts.count(email.tx, numbers, raised_from=raised_from, today=tomorrow):
-        return email.variables
-    return email.keep_if(not await unread_alerts.has_viewed_any(email.tx, numbers, raised_from=raised_from))
 
 
 def includes_weekly_reminder(days: Collection[date], policy: Policy) -> bool:
@@ -80,6 +59,28 @@ async def page_prescribers(context: Context) -> AsyncIterator[list[Prescriber]]:
         yield [prescriber for prescriber in page if not is_exempt_role(roles, prescriber.role)]
 
 
+@reminder("review.due_digest")
+async def _check_due_reviews(email: QueuedEmail) -> Variables | Withhold:
+    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
+        return _ROLE_CHANGED
+    current = await refresh_review_reminder(email.tx, email.owner, email.variables, email.today, email.policy)
+    return current or NO_LONGER_TRUE
+
+
+# Each day's email has other alerts, so they are no series.
+@reminder("review.alert_digest", key=rf"(?P<owner>.+):{DAY}")
+async def _check_clinical_alerts(email: QueuedEmail) -> Variables | Withhold:
+    """Discard the email only if the prescriber has read the alerts, and none is left."""
+    if await has_lost_review_duty(email.tx, email.owner, email.programme.roles):
+        return _ROLE_CHANGED
+    numbers = await reviews.load_prescriber_numbers(email.tx, email.owner)
+    raised_from = email.policy.local_date(email.mail.created_at) - timedelta(days=email.policy.alert_window_days)
+    tomorrow = email.today + timedelta(days=1)
+    has_unread = bool(await unread_alerts.count(email.tx, numbers, raised_from=raised_from, today=tomorrow))
+    has_read_all = not has_unread and await unread_alerts.has_viewed_any(email.tx, numbers, raised_from=raised_from)
+    return NO_LONGER_TRUE if has_read_all else email.variables
+
+
 async def has_lost_review_duty(tx: Transaction, account_id: str, roles: Roles) -> bool:
     """Return whether an account now has a role to which the jobs send neither review reminders nor clinical alerts."""
     account = await accounts.get(tx, account_id)
@@ -89,7 +90,7 @@ async def has_lost_review_duty(tx: Transaction, account_id: str, roles: Roles) -
 async def refresh_review_reminder(
     tx: Transaction, account_id: str, facts: Mapping[str, JsonValue], today: date, policy: Policy
 ) -> Mapping[str, JsonValue] | None:
-    """Return the facts of a review reminder with today's counts, or None if the prescriber has no review to do."""
+    """Return a reminder's variables (``facts``) with today's counts, or None if the prescriber has no review to do."""
     account = await accounts.get(tx, account_id)
     if account is None or account.state != "active":
         return None
@@ -131,22 +132,24 @@ async def _apply_new_reviews(tx: Transaction, listed: Sequence[Treatment], polic
     """Return the treatments with the reviews that the projection has not applied yet."""
     if not listed:
         return []
-    first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
-    # A patient ID begins with the patient key, under which reviews are stored. The lookup converts between the two, and follows
-    # merges.
-    lookup = await load_patient_lookup(tx, {patient_id[:KEY_DIGITS] for patient_id in first_days})
-    review_days: dict[tuple[str, str], set[str]] = defaultdict(set)
-    # This loads each patient's reviews from that patient's first day on.
-    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_days)):
-        for patient_id in lookup.reviewed_patients(review):
-            # A review counts under each of the prescriber's identifiers, such as DEA numbers.
-            for number in review.numbers:
-                review_days[patient_id, number].add(review.reviewed_on)
+    review_days = await _load_new_review_days(tx, listed)
     current = []
     for treatment in listed:
-        days = review_days[treatment.patient_id, treatment.prescriber]
+        days = review_days.get((treatment.patient_id, treatment.prescriber))
         current.append(apply_reviews(treatment, days, policy) if days else treatment)
     return current
+
+
+async def _load_new_review_days(tx: Transaction, listed: Sequence[Treatment]) -> dict[tuple[str, str], set[str]]:
+    """Return the days of the reviews that may postpone these treatments, by patient ID and prescriber number."""
+    first_days = earliest_days((treatment.patient_id, _first_day_of_new_reviews(treatment)) for treatment in listed)
+    patient_keys = {patient_id[:KEY_DIGITS] for patient_id in first_days}  # Reviews are stored by key, and not by ID.
+    lookup = await load_patient_lookup(tx, patient_keys)
+    review_days = defaultdict(set)
+    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(first_days)):
+        for patient_id, number in product(lookup.reviewed_patients(review), review.numbers):
+            review_days[patient_id, number].add(review.reviewed_on)
+    return review_days
 
 
 def _first_day_of_new_reviews(treatment: Treatment) -> str:

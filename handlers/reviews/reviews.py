@@ -53,7 +53,6 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     actor = await resolve_actor(context, message.reviewer, message.on_behalf_of, field="reviewer")
     if message.reviewed_at > context.now:
         raise Refuse("in_the_future", "The review date and time cannot be in the future.", field="reviewed_at")
-    # ``linked_since`` is set only for a delegate. It is when the link to the supervisor began.
     if actor.linked_since is not None and message.reviewed_at < actor.linked_since:
         raise Refuse(
             "not_linked",
@@ -70,11 +69,10 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
         context.tx,
         reviewer_id=actor.account_id,
         prescriber_id=actor.acts_for,
-        # These are the prescriber's DEA numbers and National Provider Identifier.
         numbers=await reviews.load_prescriber_numbers(context.tx, actor.acts_for),
         reviewed_on=context.policy.local_date(message.reviewed_at),
         reviewed_at=message.reviewed_at,
-        seq=context.seq,  # This is the message's sequence number.
+        seq=context.seq,
     )
     await store_review(patient.key, part=patient.part, also_key=credit.also_key)
     for key in credit.future_keys:
@@ -89,6 +87,45 @@ async def recorded(context: HandlerContext[ReviewRecorded]) -> Done:
     return Done(result, code="no_fills_yet", text=_NO_FILLS)
 
 
+@handles(ReviewRequested)
+async def requested(context: HandlerContext[ReviewRequested]) -> Done:
+    """Allow or refuse a query, and record it. A refused query is recorded without the patient (rules 24, 60)."""
+    # The requester's permission was checked before this handler, so only finding the patient can fail here.
+    message = context.message
+    try:
+        patient = await resolve_patient(context.tx, message.patient)
+    except Refuse as refusal:
+        raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
+    details = {"on_behalf_of": message.on_behalf_of or "", "case_number": message.case_number or ""}
+    await record_message_view(context, "query", [patient.key + patient.part], **details)
+    await last_uses.record(context.tx, message.requester, context.today)
+    return Done({"patient_id": patient.patient_id})
+
+
+@handles(ReviewCaseOpened)
+async def case_opened(context: HandlerContext[ReviewCaseOpened]) -> Done:
+    """Open a case of this account (rule 24)."""
+    message = context.message
+    opened = await reviews.open_case(
+        context.tx, message.case_number, message.account_id, opened_on=context.received_on, seq=context.seq
+    )
+    if not opened:
+        raise Refuse("case_open", "This case is already open.", field="case_number")
+    return DONE
+
+
+@handles(ReviewCaseClosed)
+async def case_closed(context: HandlerContext[ReviewCaseClosed]) -> Done:
+    """Close a case of this account at once (rule 24)."""
+    message = context.message
+    closed = await reviews.close_case(
+        context.tx, message.case_number, message.account_id, closed_on=context.received_on
+    )
+    if not closed:
+        raise Refuse("case_not_open", "There is no open case with this number.", field="case_number")
+    return DONE
+
+
 async def _decide_credit(tx: Transaction, key: str, person: Person) -> _Credit:
     """Decide for which fills a review of this person counts. Without a sex, it counts for neither of two namesakes."""
     also_key = await find_alternate_key(tx, person)
@@ -97,11 +134,8 @@ async def _decide_credit(tx: Transaction, key: str, person: Person) -> _Credit:
     if await _find_keys_with_fills(unprojected, birth_dates):
         return _Credit(also_key)
     future_keys = await find_future_keys(tx, [person])
-    return _Credit(
-        also_key,
-        future_keys=future_keys.get(person, ()),
-        may_have_fills=unprojected.complete_to is not None,  # It is set if some records could not be searched.
-    )
+    is_search_incomplete = unprojected.complete_to is not None
+    return _Credit(also_key, future_keys=future_keys.get(person, ()), may_have_fills=is_search_incomplete)
 
 
 async def find_future_keys(tx: Transaction, people: Iterable[Person]) -> dict[Person, list[str]]:
@@ -175,10 +209,9 @@ def _build_keys_of_sexes(person: Person) -> set[str]:
 
 
 async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Mapping[str, str]) -> set[str]:
-    """Return each key if a fill was ever stored under it, or else the keys with fills that were merged with it.
+    """Return those keys of ``birth_dates`` that have fills, even fills that are not indexed yet.
 
-    ``birth_dates`` has the birth date of each key. ``unprojected`` searches the records that are stored but not yet indexed by
-    patient.
+    A key without fills of its own may have been merged into another patient. That patient's keys are then returned too.
     """
     indexed_keys = await identities.select_indexed(unprojected.tx, birth_dates)
     other_keys = birth_dates.keys() - indexed_keys
@@ -187,42 +220,3 @@ async def _find_keys_with_fills(unprojected: UnprojectedRecords, birth_dates: Ma
     unprojected.note(birth_dates)  # It needs the birth date to find the records of a key.
     loaded = await load_patients_with_unprojected(unprojected, other_keys)
     return indexed_keys | {entry.key for patient in loaded for entry in patient.entries}
-
-
-@handles(ReviewRequested)
-async def requested(context: HandlerContext[ReviewRequested]) -> Done:
-    """Allow or refuse a query, and record it. A refused query is recorded without the patient (rules 24, 60)."""
-    # The requester's permission was checked before this handler, so only finding the patient can fail here.
-    message = context.message
-    try:
-        patient = await resolve_patient(context.tx, message.patient)
-    except Refuse as refusal:
-        raise await record_refused_query(context, refusal, message.requester, message.on_behalf_of) from None
-    details = {"on_behalf_of": message.on_behalf_of or "", "case_number": message.case_number or ""}
-    await record_message_view(context, "query", [patient.key + patient.part], **details)
-    await last_uses.record(context.tx, message.requester, context.today)
-    return Done({"patient_id": patient.patient_id})
-
-
-@handles(ReviewCaseOpened)
-async def case_opened(context: HandlerContext[ReviewCaseOpened]) -> Done:
-    """Open a case of this account (rule 24)."""
-    message = context.message
-    opened = await reviews.open_case(
-        context.tx, message.case_number, message.account_id, opened_on=context.received_on, seq=context.seq
-    )
-    if not opened:
-        raise Refuse("case_open", "This case is already open.", field="case_number")
-    return DONE
-
-
-@handles(ReviewCaseClosed)
-async def case_closed(context: HandlerContext[ReviewCaseClosed]) -> Done:
-    """Close a case of this account at once (rule 24)."""
-    message = context.message
-    closed = await reviews.close_case(
-        context.tx, message.case_number, message.account_id, closed_on=context.received_on
-    )
-    if not closed:
-        raise Refuse("case_not_open", "There is no open case with this number.", field="case_number")
-    return DONE

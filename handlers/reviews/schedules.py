@@ -33,18 +33,16 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     ``records`` has pairs of a patient ID and a record. If the drug table lacks a drug, the schedule that the pharmacy reported
     counts. If no drug table is loaded at all, no record creates a duty. A questionable days' supply is replaced by 90 days.
     """
-    # Exempt records and those for animals have no duty.
     with_duty = [(patient, record) for patient, record in records if record.has_duty]
     if not with_duty:
         return []
-    duty_records = [record for _, record in with_duty]
     # The product ID of a compound is the NDCs of its ingredients, separated by spaces.
-    ndcs_by_product = {record.product_id: record.product_id.split() for record in duty_records}
+    ndcs_by_product = {record.product_id: record.product_id.split() for _, record in with_duty}
     drug_table = await _load_drug_table(tx, ndcs_by_product)
     if drug_table is None:
         return []
     schedule_by_product, unknown_products = _look_up_schedules(ndcs_by_product, drug_table)
-    unknown_keys = [record.key for record in duty_records if record.product_id in unknown_products]
+    unknown_keys = [record.key for _, record in with_duty if record.product_id in unknown_products]
     # Only the record as it was submitted has the schedule that the pharmacy reported.
     original_texts = await supplies.load_original_texts(tx, unknown_keys)
 
@@ -57,7 +55,11 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
             schedule = _choose_strictest({schedule, *reported_schedules})
         if schedule:
             scheduled.append((patient, _limit_days_supply(record, drug_table, reported_schedules), schedule))
-    # This gives all records of one prescriber's account the same prescriber number.
+    return await _unify_prescriber_numbers(tx, scheduled)
+
+
+async def _unify_prescriber_numbers(tx: Transaction, scheduled: Sequence[ScheduledFill]) -> list[ScheduledFill]:
+    """Give all records of one prescriber's account the same prescriber number."""
     attributed = await attribute_for_reviews(tx, [record for _, record, _ in scheduled])
     return [(patient, record, schedule) for (patient, _, schedule), record in zip(scheduled, attributed, strict=True)]
 
@@ -69,16 +71,24 @@ def _limit_days_supply(
     if record.days_supply <= _QUESTIONABLE_DAYS:
         return record
     listed = [drug_table.monitored[ndc] for ndc in record.products if ndc in drug_table.monitored]
-    unlisted = [drugs.Drug("", "", schedule, "", "over_48_hours", for_animals=False) for schedule in reported_schedules]
+    unlisted = map(_build_unlisted_drug, reported_schedules)
     is_questionable = is_supply_too_long([*listed, *unlisted], record.days_supply)
     return record._replace(days_supply=_QUESTIONABLE_DAYS) if is_questionable else record
+
+
+def _build_unlisted_drug(schedule: str) -> drugs.Drug:
+    """Return a stand-in for a drug of which only the schedule is known."""
+    return drugs.Drug(ndc="", name="", schedule=schedule, drug_class="", monitoring="over_48_hours", for_animals=False)
 
 
 async def _load_drug_table(tx: Transaction, ndcs_by_product: Mapping[str, Sequence[str]]) -> drugs.DrugLookup | None:
     """Return the drug table's entries for these products, or None if no table is loaded at all."""
     drug_table = await drugs.look_up_drugs(tx, {ndc for ndcs in ndcs_by_product.values() for ndc in ndcs})
-    is_loaded = bool(drug_table.monitored) or await drugs.load_by_ndc(tx, ()) is not None
-    return drug_table if is_loaded else None
+    return drug_table if drug_table.monitored or await _is_drug_table_loaded(tx) else None
+
+
+async def _is_drug_table_loaded(tx: Transaction) -> bool:
+    return await drugs.load_by_ndc(tx, ()) is not None
 
 
 def _look_up_schedules(
@@ -97,7 +107,6 @@ def _look_up_schedules(
 
 
 def _read_schedule(drug: drugs.Drug) -> str:
-    # ``complete_drug`` derives the details that an entry of the table leaves out.
     schedule = complete_drug(drug).schedule
     return NARCOTIC_V if schedule == "V" and is_narcotic(drug) else schedule
 

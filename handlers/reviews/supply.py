@@ -100,9 +100,12 @@ class Supply:
     is_unknown: bool = False
     """Whether the drug, or an ingredient of a compound, is unknown. It may then be of any class."""
     days_early: int | None = None
-    """The days that were left of the previous supply, counted from the day that supply was received."""
+    """The days that were left of the previous supply, counted from the day it was received. None if this one is not early."""
     days_cut: int = 0
-    """The days by which it is shortened, because of habitual early refills or because a higher dose follows it."""
+    """The days by which it is shortened, because of habitual early refills or because a higher dose follows it.
+
+    It is negative for a higher dose that is lengthened to cover the rest of the supply that it ends.
+    """
     days_saved: int | None = None
     """The days that were left of all earlier supplies together."""
     is_from_program: bool = False
@@ -233,6 +236,16 @@ class Supply:
         return self.prescriber, ingredient, drug.amounts or strength, form, drug.release, self.is_from_program
 
     @property
+    def strength_key(self) -> tuple[object, ...]:
+        """The values of ``same_drug`` without the prescriber."""
+        return self.same_drug[1:]
+
+    @property
+    def ingredient_key(self) -> object:
+        """The ingredient, or else what identifies the product if its strength is unknown."""
+        return self.medicine_key[0]
+
+    @property
     def medicine_key(self) -> tuple[object, ...]:
         """The values that any fill must share with this supply to continue it: ingredient, form and release.
 
@@ -327,23 +340,16 @@ def build_supply(
     """
     kind = _KINDS.get(fields(_PRODUCT_TYPE_FIELD), "ndc")
     ndcs = record.products if kind in ("ndc", "compound") else ()
-    # ``complete_drug`` fills in the details that an entry of the drug table leaves out.
     drugs = tuple(complete_drug(drug_table.monitored[ndc]) for ndc in ndcs if ndc in drug_table.monitored)
     # The drug table also contains unmonitored products. A drug is identified if its class, such as opioid, is known.
     is_known = bool(ndcs) and all(ndc in drug_table for ndc in ndcs) and all(map(is_identified, drugs))
 
-    dose = _NO_DOSE
-    portions: tuple[Portion, ...] = ()
     unit = fields(_UNIT_FIELD)
-    is_compound = kind == "compound"
-    if is_compound:
-        portions = list_compound_opioids(record.key, unit, ndcs, read_ingredients(text), drug_table.monitored)
-        if is_known:
-            dose = _calculate_compound_dose(portions, record.days_supply)
-    elif drugs:
-        portions = (Portion(drugs[0], record.quantity, unit),)
-        dose = _calculate_opioid_dose(drugs[0], record.quantity, unit, record.days_supply)
-    quantity_doubt = None if dose.mme else find_quantity_doubt(portions, record.days_supply, is_compound=is_compound)
+    if kind == "compound":
+        opioids = list_compound_opioids(record.key, unit, ndcs, read_ingredients(text), drug_table.monitored)
+        dose, quantity_doubt = _assess_compound(opioids, record.days_supply, is_known=is_known)
+    else:
+        dose, quantity_doubt = _assess_product(drugs, record.quantity, unit, record.days_supply)
     is_from_program = TREATMENT_MARK in flags
     if is_from_program and _is_methadone(drugs):
         dose = _convert_to_treatment_dose(dose)
@@ -367,6 +373,22 @@ def build_supply(
         version=RecordVersion(reported_at, is_revision=is_revision, is_first=revision == 1),
         quantity_doubt=quantity_doubt,
     )
+
+
+def _assess_product(drugs: Sequence[Drug], quantity: str, unit: str, days: int) -> tuple[Dose, QuantityDoubt | None]:
+    """Return the daily dose of a single product, and why its quantity is implausible if it is."""
+    if not drugs:
+        return _NO_DOSE, None
+    dose = _calculate_opioid_dose(drugs[0], quantity, unit, days)
+    if dose.mme:
+        return dose, None
+    return dose, find_quantity_doubt((Portion(drugs[0], quantity, unit),), days, is_compound=False)
+
+
+def _assess_compound(opioids: tuple[Portion, ...], days: int, *, is_known: bool) -> tuple[Dose, QuantityDoubt | None]:
+    """Return the same for a compound. It has a dose only if all its ingredients are known."""
+    dose = _calculate_compound_dose(opioids, days) if is_known else _NO_DOSE
+    return dose, None if dose.mme else find_quantity_doubt(opioids, days, is_compound=True)
 
 
 def _convert_to_treatment_dose(methadone_dose: Dose) -> Dose:
