@@ -56,6 +56,9 @@ async def update_alarms(context: Context) -> None:
         return  # Such a snapshot omits some alerts, so a missing one need not be resolved.
     resolved_names = emailed_names - {alert.name for alert in urgent_alerts} - awaiting_checks
     for name in sorted(resolved_names):
+        # An email that still waits for the site to start is canceled, because the other alert says what is wrong.
+        if name in snapshot.unresolved_names and not await _is_first_email_waiting(context, name):
+            continue
         await change(context, partial(_end_alarm, name=name, reasons=list_reasons(snapshot.needs, name)))
 
 
@@ -82,9 +85,9 @@ async def _begin_alarm(context: Context, alert: UrgentAlert, due_at: datetime | 
 
 async def _follow_sources(context: Context, alert: UrgentAlert, *, has_all_sources: bool) -> None:
     """Email an alert again if it has a new source. Forget the repaired sources only if the alert has all current ones."""
-    emailed = await alarms.load_sources(context.tx, alert.name)
-    if emailed is None and await _is_in_grace(context, alert.name):
+    if await _is_first_email_waiting(context, alert.name):
         return
+    emailed = await alarms.load_sources(context.tx, alert.name)
     has_new_source = emailed is not None and not alert.sources <= emailed  # An email without stored sources covers all.
     remembered = frozenset(alert.sources if has_all_sources else alert.sources.union(emailed or ()))
 
@@ -96,9 +99,11 @@ async def _follow_sources(context: Context, alert: UrgentAlert, *, has_all_sourc
         await change(context, remember)
 
 
-async def _is_in_grace(context: Context, name: str) -> bool:
+async def _is_first_email_waiting(context: Context, name: str) -> bool:
     """Return whether the first email about an alert may still be waiting for the site to start."""
-    return name in SOLVED_BY_STARTING and await alarms.has_begun_after(context.tx, name, context.now - STARTUP_GRACE)
+    if name not in SOLVED_BY_STARTING or await alarms.load_sources(context.tx, name) is not None:
+        return False
+    return await alarms.has_begun_after(context.tx, name, context.now - STARTUP_GRACE)
 
 
 async def _end_alarm(context: Context, name: str, reasons: Sequence[str]) -> None:

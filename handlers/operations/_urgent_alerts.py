@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import textwrap
 from collections.abc import Collection, Sequence
+from datetime import timedelta
 from typing import Final, NamedTuple
 
 from handlers.context import Context
@@ -17,11 +18,13 @@ from handlers.operations.operator_alerts import OperatorAlert, list_running_role
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.policy import Policy
 from handlers.program.schedule import INTERVAL_MINUTES
-from store.operations import alarms
+from store.operations import alarms, paused
 
 _REASON_CHARS_MAX: Final = 10_000
 """An email with a longer text would not be sent. A recovery's findings can list any number of message IDs."""
 _MORE: Final = " and more, which `pmp status` shows."
+_STALL_DETECTION_MAX: Final = timedelta(minutes=3)
+"""A worker needs up to five checks, 20 seconds apart, to find that a resumed queue is still stalled."""
 
 
 class UrgentAlert(NamedTuple):
@@ -81,4 +84,12 @@ async def _list_hidden_sources(context: Context, snapshot: Snapshot, name: str) 
     emailed_sources = await alarms.load_sources(context.tx, name) or frozenset()
     if name == "sweep_missed":
         return emailed_sources & alert_checks.list_unfinished_sweeps(snapshot.status, context.policy)
-    return emailed_sources & {pause.part for pause in snapshot.pauses}
+    unchecked = {pause.part for pause in snapshot.pauses}
+    if name == "queue_stalled":
+        unchecked |= {queue for queue in emailed_sources if await _was_just_resumed(context, queue)}
+    return emailed_sources & unchecked
+
+
+async def _was_just_resumed(context: Context, queue: str) -> bool:
+    resumed_at = await paused.find_last_resume(context.tx, queue)
+    return resumed_at is not None and abs(context.now - resumed_at) <= _STALL_DETECTION_MAX

@@ -5,7 +5,7 @@ The console, `pmp status`, `pmp health`, the email to the operators on call and 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from typing import Final
@@ -44,6 +44,8 @@ class Snapshot:
     """A sentence for each scheduled job that waits for a queue."""
     is_resuming: bool = False
     """Whether a standby was lost until a moment ago. The alerts that this alone would explain are then left out."""
+    unresolved_names: Collection[str] = ()
+    """The alerts that are not known to be resolved, even if another alert takes their place in ``needs``."""
 
     @property
     def is_interrupted(self) -> bool:
@@ -102,7 +104,14 @@ async def take_snapshot(
     if is_resuming:
         alerts = [alert for alert in alerts if alert.name not in _EFFECTS_OF_NO_WRITES]
     alerts.sort(key=lambda alert: alert.urgency != "now")
-    return Snapshot(status, pauses, alerts, waiting_jobs=delays.describe_jobs(), is_resuming=is_resuming)
+    return Snapshot(
+        status,
+        pauses,
+        alerts,
+        waiting_jobs=delays.describe_jobs(),
+        is_resuming=is_resuming,
+        unresolved_names=alert_checks.list_unresolved(status, delays),
+    )
 
 
 async def _find_site_alerts(

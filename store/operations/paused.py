@@ -7,12 +7,13 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction, format_db_timestamp, parse_timestamp
 from store.fields import build_from_row
 from store.operations.audit import Operator, record_operator_action
 
 RELAYS: Final = {"mail": "all emails", "publish": "all events and replies", "waiting": "all retries and replays"}
 """The services of relays that can be paused."""
+_RESUMED: Final = "part resumed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,5 +45,11 @@ async def resume(tx: Transaction, component: str, *, operator: Operator, reason:
     """Resume a component, and record the operator's action. Return False if it is not paused."""
     if not await tx.run("paused.resume", part=component):
         return False
-    await record_operator_action(tx, "part resumed", component, operator=operator, reason=reason, now=now)
+    await record_operator_action(tx, _RESUMED, component, operator=operator, reason=reason, now=now)
     return True
+
+
+async def find_last_resume(tx: Transaction, component: str) -> datetime | None:
+    """Return when an operator last resumed a component, or None if that has never happened."""
+    resumes = [row for row in await tx.rows("overview.acts", object=component) if row["act"] == _RESUMED]
+    return parse_timestamp(resumes[-1]["acted_at"]) if resumes else None

@@ -14,7 +14,7 @@ from typing import Final
 
 from handlers.operations._delays import Delays
 from handlers.operations.alert_checks import _jobs, _messages, _outbox, _processes, _queues
-from handlers.operations.alert_checks._failures import UPLOAD_ALERTS, list_sources
+from handlers.operations.alert_checks._failures import UPLOAD_ALERTS, is_failing, list_sources
 from handlers.operations.alert_checks._input import CheckInput
 from handlers.operations.alert_checks._jobs import list_late_sweeps, list_unfinished_sweeps
 from handlers.operations.alert_checks._outbox import explain_unsent
@@ -40,6 +40,7 @@ __all__ = [
     "list_late_sweeps",
     "list_sources",
     "list_unfinished_sweeps",
+    "list_unresolved",
     "name_broker_outage",
     "run_checks",
 ]
@@ -68,6 +69,16 @@ def run_checks(status: Status, pauses: Sequence[Pause], policy: Policy, delays: 
     """Return the alerts of ``STATUS_CHECKS``, with the cause and the effects of each delay."""
     site = CheckInput(status, pauses, policy, delays)
     return name_root_causes([alert for check in STATUS_CHECKS for alert in check(site)], status)
+
+
+def list_unresolved(status: Status, delays: Delays) -> set[str]:
+    """Return the alerts that are not known to be resolved, even if their checks stay silent in favor of another alert."""
+    is_unresolved = {
+        "backlog_late": bool(delays.urgent_places),
+        "nobody_consumes": is_failing(status, "clock_wrong"),
+        "queue_stalled": is_failing(status, "queue_stalled"),
+    }
+    return {name for name, applies in is_unresolved.items() if applies}
 
 
 def check_clocks(status: Status, policy: Policy) -> list[OperatorAlert]:

@@ -383,6 +383,55 @@ async def test_a_pause_resolves_no_alert(site, name, component):
     assert (await site.find(name), await site.list_emails(name)) == ([], ["now"])
 
 
+@pytest.mark.parametrize(("is_repaired", "emails"), [(False, ["now"]), (True, ["now", "over"])])
+async def test_a_resumed_queue_has_time_to_stall_again(site, is_repaired, emails):
+    await checked("queue_stalled", "pmp.files")(site)
+    await site.run(2)
+    (check,) = site.checks
+    site.checks.clear()
+    await site.tracker.clear(AlertKey("queue_stalled", "pmp.files", site.machine).text)
+    await pause_and_resume(site, "pmp.files")
+    site.checks += [] if is_repaired else [check]
+    await site.run(4)
+    assert await site.list_emails("queue_stalled") == emails
+
+
+async def delay_submissions(site):
+    site.checks.append(lambda _: site.store.write(lambda tx: sample_queue(tx, site.now, "pmp.files", 9, 7200)))
+
+
+@pytest.mark.parametrize(
+    ("name", "cause", "other_cause"),
+    [
+        ("nobody_consumes", stop_worker, checked("clock_wrong")),
+        ("queue_stalled", checked("queue_stalled", "pmp.files"), checked("journal_unconfirmed")),
+        ("backlog_late", delay_submissions, checked("queue_stalled", "pmp.files")),
+        ("backlog_late", delay_submissions, stop_worker),
+    ],
+)
+async def test_an_alert_that_another_one_hides_is_resolved_only_by_a_repair(site, name, cause, other_cause):
+    await site.run()
+    await cause(site)
+    await site.run(3)
+    await other_cause(site)
+    await site.run(3)
+    assert (await site.find(name), await site.list_emails(name)) == ([], ["now"])
+
+    site.checks.clear()
+    site.has_worker = True
+    await site.store.write(lambda tx: sample_queue(tx, site.now, "pmp.files"))
+    await site.run(3)
+    assert await site.list_emails(name) == ["now", "over"]
+
+
+async def test_a_worker_that_starts_with_a_wrong_clock_cancels_the_waiting_email(site):
+    site.started_at, site.has_worker = site.now, False
+    await site.run()
+    await checked("clock_wrong")(site)
+    await site.run(2)
+    assert await site.list_emails("nobody_consumes") == ["now", "over"]
+
+
 @pytest.mark.parametrize(("is_under_way", "emails"), [(True, ["now", "over"]), (False, ["now"])])
 async def test_jobs_that_are_late_after_an_outage_cause_only_the_delayed_email(site, is_under_way, emails):
     await site.run()
