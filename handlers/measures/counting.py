@@ -19,7 +19,7 @@ from handlers.measures.patients import compute_patient_measures
 from handlers.measures.prescribers import Prescribers
 from handlers.measures.quarters import DateRange, Quarter
 from handlers.measures.readiness import check_no_rebuild, check_ready
-from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number
+from handlers.measures.results import MEASURES, Cell, Figures, NotMeasurable, Number, PrescriberFigures
 from handlers.measures.small_cells import CellKey, Totals
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles, standard_roles
@@ -31,6 +31,7 @@ from store.measures.reading import Account, Window
 from store.reviews.treatments import to_month_number
 
 _T = TypeVar("_T")
+_Cells = dict[CellKey, Cell]
 _ACCOUNTS_PER_PAGE: Final = 500
 _MONTHS_PER_QUARTER: Final = 3
 _MONTH_NUMBERS: Final = range(1, 13)
@@ -59,7 +60,6 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime, r
         return page
 
     await read(lambda tx: check_ready(tx, quarter, policy, now))
-    # The window says which months of fills to read.
     window = await read(lambda tx: build_read_window(tx, quarter))
     last_month = to_month_number(quarter.last_on.isoformat())
     if all(month > last_month for month in window.days_by_month):  # This saves reading all later fills for nothing.
@@ -71,7 +71,7 @@ async def measure(read: Read, quarter: Quarter, policy: Policy, now: datetime, r
     while first_key != reading.END:  # This value sorts after every patient key.
         page = await read(partial(read_checked_page, window, first_key))
         tally.add_page(page)
-        first_key = page.end  # This is the first key of the next page.
+        first_key = page.end
     return tally.build_statistics()
 
 
@@ -107,9 +107,7 @@ class _QuarterTally:
     def add_page(self, page: Page) -> None:
         for records in page.patients:
             self._records_by_month.update(stored.record.month for stored in records)
-            # ``page.known`` has the drug table's entries for the page's records, and ``page.duties`` their review status.
             fills = build_fills(records, page.known, page.duties, self._quarter, self._policy.state)
-            # Different prescribers under one unregistered DEA number get different identifiers.
             self._prescribers.separate_shared_numbers(fills)
             for fill in fills:
                 if fill.covered:  # the days of the quarter that its supply covers
@@ -117,6 +115,7 @@ class _QuarterTally:
                 if fill.is_imported and fill.duty and fill.duty.needs_review:
                     self._has_imported_duties = True
             reviews_needed, reviews_made = self._prescribers.add(fills)
+            # These sums only decide whether the cells are too small to publish. See ``_replace_review_totals``.
             self._totals.add({("reviews_needed", "all"): reviews_needed, ("reviews_made", "all"): reviews_made})
             # All other measures count only the fills of patients who live in the program's state.
             resident_fills = [fill for fill in fills if fill.is_of_state]
@@ -137,23 +136,10 @@ class _QuarterTally:
         quarter = self._quarter
         if not self._has_fills_in_quarter:
             raise _build_no_fills_error(quarter)
-        # ``figures`` yields one row of statistics for each prescriber, over all of their identifiers. Its review counts are None
-        # unless reviews were being recorded by the quarter's last day.
         prescribers = list(self._prescribers.figures(has_reviews=self._reviews_start_on <= quarter.last_on))
-        for prescriber in prescribers:
-            if prescriber.reviews_needed:
-                made_all = prescriber.reviews_made == prescriber.reviews_needed
-                self._totals.add(
-                    {("prescribers_needing_reviews", "all"): 1, ("prescribers_with_all_reviews", "all"): made_all}
-                )
-        # A cell has a ``value``, which is None if it is unknown, and a flag that says whether it is too small to publish.
-        cells = self._totals.cells()
-        # Only now is it known which identifiers belong to one prescriber, and so need only one review between them.
-        for name in ("reviews_needed", "reviews_made"):
-            total = sum(getattr(prescriber, name) or 0 for prescriber in prescribers)
-            cells[name, "all"] = cells[name, "all"]._replace(value=total)
+        self._count_compliance(prescribers)
         notes, unknown_measures = self._describe_missing_data()
-        cells |= {(name, column): Cell(value=None) for name, column in cells if name in unknown_measures}
+        cells = _blank_measures(_replace_review_totals(self._totals.cells(), prescribers), unknown_measures)
         return Figures(
             quarter=quarter,
             cells=cells,
@@ -163,6 +149,14 @@ class _QuarterTally:
             is_partial=bool(self._find_empty_months(quarter)),
             may_lack_reviews=self._may_lack_reviews(),
         )
+
+    def _count_compliance(self, prescribers: Sequence[PrescriberFigures]) -> None:
+        for prescriber in prescribers:
+            if prescriber.reviews_needed:
+                made_all = prescriber.reviews_made == prescriber.reviews_needed
+                self._totals.add(
+                    {("prescribers_needing_reviews", "all"): 1, ("prescribers_with_all_reviews", "all"): made_all}
+                )
 
     def _may_lack_reviews(self) -> bool:
         """Return whether imported prescriptions count, because no start date (``begins_on``) leaves them out."""
@@ -205,6 +199,18 @@ class _QuarterTally:
 
     def _find_empty_months(self, quarter: Quarter) -> list[str]:
         return find_empty_months(self._records_by_month, quarter)
+
+
+def _replace_review_totals(cells: _Cells, prescribers: Sequence[PrescriberFigures]) -> _Cells:
+    """Count the reviews by prescriber. Only at the end is it known which numbers are one person's, and need only one review."""
+    needed = sum(prescriber.reviews_needed or 0 for prescriber in prescribers)
+    made = sum(prescriber.reviews_made or 0 for prescriber in prescribers)
+    totals = {("reviews_needed", "all"): needed, ("reviews_made", "all"): made}
+    return {key: cell._replace(value=totals[key]) if key in totals else cell for key, cell in cells.items()}
+
+
+def _blank_measures(cells: _Cells, names: Sequence[str]) -> _Cells:
+    return cells | {(name, column): Cell(value=None) for name, column in cells if name in names}
 
 
 def find_empty_months(records_by_month: Counter[int], period: Quarter | DateRange) -> list[str]:

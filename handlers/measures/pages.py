@@ -22,7 +22,7 @@ from handlers.program.roles import Roles
 from handlers.reviews.attribution import attribute_by_npi
 from handlers.reviews.excuses import load_excusing_days
 from handlers.reviews.rule_start import find_first_counted_day
-from handlers.reviews.schedules import load_scheduled_fills
+from handlers.reviews.schedules import ScheduledFill, load_scheduled_fills
 from handlers.reviews.supply import LOOKBACK_DAYS
 from handlers.reviews.treatments import DAY, add_days, apply_reviews, build_course
 from handlers.rights.review_duty import select_exempt_numbers
@@ -150,14 +150,18 @@ async def _read_merged_or_split_patients(
     A patient with several keys is counted once, on the page of the first key that has records.
     """
     lookup = await load_patient_lookup(tx, page_keys)
-    single_key_ranges = {key: f"{key}0" for key in lookup.keys}  # the end of a range is exclusive
-    records = await _read_records(tx, window, single_key_ranges)
+    records = await _read_records(tx, window, _build_single_key_ranges(lookup.keys))
     records_by_patient = {}
     for patient, patient_records in _group_by_patient(lookup, records).items():
         first_key = min(stored.record.patient_key for stored in patient_records)
         if first_key in page_keys:
             records_by_patient[patient] = patient_records
     return lookup, records_by_patient
+
+
+def _build_single_key_ranges(keys: Iterable[str]) -> dict[str, str]:
+    """Return a range for each key. Its end is exclusive, and one more digit sorts between this key and the next."""
+    return {key: f"{key}0" for key in keys}
 
 
 async def _read_records(tx: Transaction, window: Window, ranges: Mapping[str, str]) -> list[QuarterRecord]:
@@ -195,7 +199,6 @@ async def _determine_review_duties(
     This applies the same rules as the projection, but to the current reviews, which the projection may not have read yet.
     """
     first_on = period.first_on.isoformat()
-    last_on = period.last_on.isoformat()
     recent_records = (
         (patient, stored.record)
         for patient, patient_records in records_by_patient.items()
@@ -207,28 +210,33 @@ async def _determine_review_duties(
         for patient, record, schedule in await load_scheduled_fills(tx, recent_records)
         if record.prescriber not in scope.exempt_numbers
     ]
-
-    earliest_review_on = earliest_days(
-        (patient, add_days(max(record.written_on, first_on), -policy.review_window_days))
-        for patient, record, _ in scheduled_records
-    )
-    review_dates = defaultdict(set, await load_excusing_days(tx, earliest_review_on))
-    # Reviews are stored by patient key, so ``by_key`` converts each patient's first day to that of each of their keys.
-    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(earliest_review_on)):
-        for patient in lookup.reviewed_patients(review):
-            # A review counts under each of the prescriber's identifiers.
-            for prescriber in review.numbers:
-                review_dates[patient, prescriber].add(review.reviewed_on)
-
+    review_dates = await _load_review_dates(tx, lookup, scheduled_records, first_on, policy)
     first_written_on = max(period.first_on, scope.first_on).isoformat()
+    last_written_on = period.last_on.isoformat()
     duties = {}
     for patient, record, schedule in scheduled_records:
-        # This course of treatment has only this record and no reviews yet. So ``missed`` is the date written if the
-        # prescription needs a review, and otherwise empty. ``apply_reviews`` empties it if a review came in time.
+        # In a course of one record without reviews, ``missed`` is the date written if that needs a review, and else empty.
         course = build_course(patient, record, schedule, policy)
+        is_due_in_period = bool(course.missed) and first_written_on <= course.missed <= last_written_on
         dates = review_dates.get((patient, record.prescriber))
         duties[record.key] = ReviewDuty(
-            needs_review=bool(record.prescriber) and first_written_on <= course.missed <= last_on,
+            needs_review=bool(record.prescriber) and is_due_in_period,
             is_reviewed=dates is not None and not apply_reviews(course, dates, policy).missed,
         )
     return duties
+
+
+async def _load_review_dates(
+    tx: Transaction, lookup: PatientLookup, fills: Iterable[ScheduledFill], first_on: str, policy: Policy
+) -> Mapping[tuple[str, str], set[str]]:
+    """Return the days of the reviews and excuses that may be timely for these fills, by patient and prescriber number."""
+    earliest_review_on = earliest_days(
+        (patient, add_days(max(record.written_on, first_on), -policy.review_window_days))
+        for patient, record, _ in fills
+    )
+    review_dates = defaultdict(set, await load_excusing_days(tx, earliest_review_on))
+    for review in await reviews.load_reviews_by_start_day(tx, lookup.by_key(earliest_review_on)):
+        for patient in lookup.reviewed_patients(review):
+            for prescriber in review.numbers:
+                review_dates[patient, prescriber].add(review.reviewed_on)
+    return review_dates

@@ -11,7 +11,7 @@ patient with opioids under both of an account's numbers counts once for each, an
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Mapping, Sequence
 from decimal import Decimal
 from functools import lru_cache
 from operator import add, sub
@@ -51,6 +51,11 @@ class _Counts(NamedTuple):
         return _Counts._make(map(sub, self, other))
 
 
+class _ReviewCounts(NamedTuple):
+    needed: int
+    made: int
+
+
 class Prescribers:
     """The running statistics of all prescribers."""
 
@@ -67,7 +72,7 @@ class Prescribers:
         self._shared_numbers: dict[str, SharedNumber] = {}
 
     def separate_shared_numbers(self, fills: Iterable[Fill]) -> None:
-        """Give the fills of different prescribers under one unregistered DEA number different identifiers (rule 21)."""
+        """Change ``fill.prescriber`` in place, so that the people under one unregistered DEA number differ (rule 21)."""
         for fill in fills:
             number = fill.prescriber
             if can_be_shared(number) and number not in self._accounts_by_number:
@@ -75,34 +80,40 @@ class Prescribers:
                     self._shared_numbers[number] = SharedNumber(number)
                 fill.prescriber = self._shared_numbers[number].identify(read_prescriber(fill.original))
 
-    def add(self, fills: Iterable[Fill]) -> tuple[int, int]:
-        """Add the fills of one patient. Return how many reviews they needed, and how many were made."""
+    def add(self, fills: Iterable[Fill]) -> _ReviewCounts:
+        """Add the fills of one patient, after ``separate_shared_numbers``. Return how many reviews they needed and got."""
         fills_by_number: dict[str, list[Fill]] = defaultdict(list)
-        for fill in fills:
-            # A fill matters if its supply covers days of the quarter, may do so, or needed a review in it.
-            if fill.covered or fill.is_not_assessed or (fill.duty and fill.duty.needs_review):
-                fills_by_number[fill.prescriber].append(fill)
-
-        patient_counts = {}
-        numbers_by_account: dict[str, list[str]] = defaultdict(list)
+        for fill in filter(_matters_to_quarter, fills):
+            fills_by_number[fill.prescriber].append(fill)
+        patient_counts = {number: _count_fills(number_fills) for number, number_fills in fills_by_number.items()}
         for number, number_fills in fills_by_number.items():
-            patient_counts[number] = _count_fills(number_fills)
             self._counts_by_number[number] = self._counts_by_number[number].plus(patient_counts[number])
-            # Taking the maximum gives the same name in any order of records.
-            self._names[number] = max(self._names.get(number, ""), *map(_read_prescriber_name, number_fills))
-            for account in self._accounts_by_number.get(number, ()):
-                votes = sum(1 if _has_account_name(fill, account) else -1 for fill in number_fills)
-                self._name_votes[account.account_id, number] += votes
-                numbers_by_account[account.account_id].append(number)
+            self._record_names(number, number_fills)
+        self._record_double_counts(fills_by_number, patient_counts)
+        total = _sum_counts(patient_counts.values())
+        return _ReviewCounts(total.reviews_needed, total.reviews_made)
 
+    def _record_names(self, number: str, fills: Sequence[Fill]) -> None:
+        # Taking the maximum gives the same name in any order of records.
+        self._names[number] = max(self._names.get(number, ""), *map(_read_prescriber_name, fills))
+        for account in self._accounts_by_number.get(number, ()):
+            votes = sum(1 if _has_account_name(fill, account) else -1 for fill in fills)
+            self._name_votes[account.account_id, number] += votes
+
+    def _record_double_counts(
+        self, fills_by_number: Mapping[str, Sequence[Fill]], patient_counts: Mapping[str, _Counts]
+    ) -> None:
+        """Remember what was counted twice for one patient, for each account that has several of the fills' numbers."""
+        numbers_by_account: dict[str, list[str]] = defaultdict(list)
+        for number in fills_by_number:
+            for account in self._accounts_by_number.get(number, ()):
+                numbers_by_account[account.account_id].append(number)
         for account_id, numbers in numbers_by_account.items():
             if len(numbers) > 1:
                 account_fills = [fill for number in numbers for fill in fills_by_number[number]]
                 counted_separately = _sum_counts(patient_counts[number] for number in numbers)
                 excess = counted_separately.minus(_count_fills(account_fills))
                 self._counted_twice[account_id] = self._counted_twice[account_id].plus(excess)
-        total = _sum_counts(patient_counts.values())
-        return total.reviews_needed, total.reviews_made
 
     def count(self, fills: Sequence[Fill]) -> int:
         """Return how many prescribers one patient's fills have. A number belongs to an account if a fill has its name."""
@@ -141,7 +152,6 @@ class Prescribers:
                     opioid_patients=counts.opioid_patients,
                     opioid_fills=counts.opioid_fills,
                     opioid_days=counts.opioid_days,
-                    # This is the total opioid dose in morphine milligram equivalents.
                     mme=Decimal(counts.mme),
                     not_assessed_fills=counts.not_assessed_fills,
                 )
@@ -167,6 +177,11 @@ class Prescribers:
             if names_agree and used_numbers <= unassigned_numbers:
                 return account
         return None
+
+
+def _matters_to_quarter(fill: Fill) -> bool:
+    """Return whether a fill's supply covers days of the quarter, may do so, or needed a review in it."""
+    return bool(fill.covered or fill.is_not_assessed or (fill.duty and fill.duty.needs_review))
 
 
 def _read_prescriber_name(fill: Fill) -> str:

@@ -35,6 +35,7 @@ from store.reviews.treatments import to_month_number
 _PAGE_RECORDS: Final = 2000
 """A page has about this many records, however many months the period has."""
 _ANY_DAY: Final = DateRange(date.min, date.max)
+"""Each row tells whether its prescription was reviewed, even if that was written before the period."""
 _SMALL_GROUP_MAX: Final = 10
 """The quarterly measures hide groups of this size too."""
 _LISTED_MONTHS_MAX: Final = 6
@@ -99,8 +100,7 @@ class StudyReader:
         self._prescribers = PrescriberCodes(accounts, self._study.key)
         duty_scope = build_duty_scope(accounts, self._roles, self._policy, self._policy.local_date(self._now))
         window = _drop_later_months(await build_read_window(tx, period))
-        full_month_count = sum(min_days == 0 for min_days in window.days_by_month.values())
-        month_records = _PAGE_RECORDS // max(full_month_count, 1) + 1
+        month_records = _compute_records_per_month(window)
         first_key = ""
         while first_key != reading.END:
             page = await read_page(
@@ -137,11 +137,11 @@ class StudyReader:
         # The records that are left out must not affect the others, such as the estimate of a dose.
         shown = [stored for stored in records if stored.record.dispenser not in withheld_numbers]
         withheld = [stored for stored in records if stored.record.dispenser in withheld_numbers]
-        self._left_out += sum(len(fills) for _, fills in self._select_fills(withheld, page))
+        self._left_out += sum(len(fills) for _, fills in self._tally_and_select_fills(withheld, page))
         if not self._study.has_treatment_programs:
             shown = [_drop_overruled_mark(stored) for stored in shown]
 
-        for is_animal, selected in self._select_fills(shown, page):
+        for is_animal, selected in self._tally_and_select_fills(shown, page):
             if is_animal:  # Many veterinarians report the owner's birth date and sex.
                 patient = CodedPatient(self._study.key.make_code("PT", f"{patient_id} animal"), is_animal=True)
             else:
@@ -162,10 +162,13 @@ class StudyReader:
                 self._count(row, is_animal=is_animal)
                 yield row
 
-    def _select_fills(
+    def _tally_and_select_fills(
         self, records: Sequence[QuarterRecord], page: Page
     ) -> Iterator[tuple[bool, list[tuple[ParsedSupply, Fill]]]]:
-        """Yield the person's fills that reach into the period or may do so, and then those for animals."""
+        """Yield the person's fills that reach into the period or may do so, and then those for animals.
+
+        The period's fills are also counted by month. Withheld ones count too, because they show that a month has data.
+        """
         personal = parse_supplies(records, page.known)
         for_animals = parse_supplies(records, page.known, of_animals=True) if len(personal) < len(records) else []
         for is_animal, supplies in ((False, personal), (True, for_animals)):
@@ -225,6 +228,12 @@ def _drop_later_months(window: Window) -> Window:
     last_month = to_month_number(window.last_on.isoformat())
     days_by_month = {month: days for month, days in window.days_by_month.items() if month <= last_month}
     return window._replace(days_by_month=days_by_month)
+
+
+def _compute_records_per_month(window: Window) -> int:
+    """Divide a page among the months that are read in full, which are those without a minimum days' supply."""
+    full_month_count = sum(min_days == 0 for min_days in window.days_by_month.values())
+    return _PAGE_RECORDS // max(full_month_count, 1) + 1
 
 
 def _estimate_percent(next_key: str) -> int:

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import hmac
 import secrets
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Sequence, Set
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Final, Literal
+from typing import Final, Literal, NamedTuple
 
 from handlers.measures.fills import Fill
 from handlers.measures.prescribers import Prescribers
@@ -63,10 +63,17 @@ class StudyKey:
         return prefix + digest[:_CODE_BYTES].hex()
 
 
+class _ResolvedPrescriber(NamedTuple):
+    code: str
+    role: str
+    """It is empty for a prescriber without an account."""
+
+
 class PrescriberCodes:
     """Gives each prescriber one code, by the same rules as the quarterly measures.
 
     Only after the last fill is it known which numbers are one person's. Until then, each number has a provisional code.
+    If several people share a DEA number, the first one who is read gets the bare number, and the others get a suffix after "/".
     """
 
     def __init__(self, accounts: Iterable[Account], key: StudyKey) -> None:
@@ -76,30 +83,30 @@ class PrescriberCodes:
 
     def add(self, fills: Sequence[Fill]) -> list[str]:
         """Add the fills of one patient, and return the provisional code of each fill's prescriber."""
-        self._prescribers.separate_shared_numbers(fills)
+        self._prescribers.separate_shared_numbers(fills)  # This changes ``fill.prescriber``.
         self._prescribers.add(fills)
         for fill in fills:
             if not self._first_npis.get(fill.prescriber):
                 self._first_npis[fill.prescriber] = read_prescriber(fill.original).npi
         return [self._make_code(fill.prescriber) for fill in fills]
 
-    def resolve(self) -> dict[str, tuple[str, str]]:
-        """Return the final code and the role for each provisional code. The role is empty without an account."""
+    def resolve(self) -> dict[str, _ResolvedPrescriber]:
+        """Return the final code and the role for each provisional code."""
         shared_numbers = {number.partition("/")[0] for number in self._first_npis if "/" in number}
-        resolved: dict[str, tuple[str, str]] = {}
+        resolved: dict[str, _ResolvedPrescriber] = {}
         for account, numbers in self._prescribers.group_numbers():
             if account:
-                identifier = account.numbers[
-                    0
-                ]  # The main number keeps the code that it had before the account existed.
-            elif numbers[0] in shared_numbers:
-                # The bare number stands for whoever was read first, which may be a colleague in the next file.
-                identifier = f"{numbers[0]}/{self._first_npis.get(numbers[0], '')}"
+                main_number = account.numbers[0]  # It keeps the code that it had before the account existed.
+                prescriber = _ResolvedPrescriber(self._make_code(main_number), account.role)
             else:
-                identifier = numbers[0]
-            code_and_role = self._make_code(identifier), account.role if account else ""
-            resolved |= dict.fromkeys(map(self._make_code, numbers), code_and_role)
+                (number,) = numbers
+                prescriber = _ResolvedPrescriber(self._make_code(self._identify(number, shared_numbers)), role="")
+            resolved |= dict.fromkeys(map(self._make_code, numbers), prescriber)
         return resolved
+
+    def _identify(self, number: str, shared_numbers: Set[str]) -> str:
+        """Add the NPI to a bare shared number, because in the next file a colleague may be the first one who is read."""
+        return f"{number}/{self._first_npis.get(number, '')}" if number in shared_numbers else number
 
     def _make_code(self, identifier: str) -> str:
         return identifier and self._key.make_code("PR", identifier)
