@@ -172,6 +172,16 @@ async def test_a_candidate_is_compared_with_every_searched_name_and_a_corrected_
     assert (await browser.press("Next patient (3 left)")).title.startswith("Gail Gault")
 
 
+async def test_correcting_only_the_date_of_birth_keeps_the_other_readings_of_the_name(portal):
+    doctor = await portal.person()
+    await fills(portal, doctor, "Ines", "Garcia")
+    browser = await paste(portal, doctor, "Patient\tDOB\nInes Garcia Lopez\t3/9/1917")
+    await (await browser.follow("Correct line 2")).press("Save", {"Date of birth": (3, 9, 1971)})
+    assert (await browser.press(START, CONFIRMED)).title.startswith("Ines Garcia")
+    await (await browser.open("/schedule")).follow("Correct line 2")
+    assert "Also searched as" not in (await browser.press("Save", {"Last name": "Ruiz"})).text
+
+
 async def test_an_earlier_page_or_a_second_tab_skips_nobody_and_obeys_a_later_answer(portal):
     doctor = await portal.person()
     rows = ["Wu, Al\t1/2/1951\tElm", "Vo, Kim\t1/2/1952\tOak", "Li, Bo\t1/2/1953\tElm"]

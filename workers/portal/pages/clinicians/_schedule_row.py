@@ -49,8 +49,17 @@ def _read_correction(context: RequestContext, form: Form, row: PastedRow) -> Pas
     except Mistake as mistake:
         form.fail(str(mistake), "patient.date_of_birth")
         return None
+    if _is_only_date_changed(row.patient, patient):
+        # The form shows only one reading of "Ines Garcia Lopez", and the pharmacy may report another.
+        return row.with_patient(patient, row.other_names)
     other_names: list[OtherName] = []
     with suppress(Mistake):  # A name that the list's reader refuses is searched only as it was typed.
         names = read_names(patient.last_name, patient.first_name, is_last_first=True)
         other_names = [name.to_other_name() for name in names[1:]]
     return row.with_patient(patient, other_names)
+
+
+def _is_only_date_changed(before: Criteria | None, after: Criteria) -> bool:
+    if before is None or before.date_of_birth == after.date_of_birth:
+        return False
+    return (before.first_name, before.last_name) == (after.first_name, after.last_name)
