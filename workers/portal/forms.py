@@ -164,9 +164,8 @@ class Form:
         """
         if self.is_posted:
             is_finished = await self._check_other_values(model, stand_ins, more)
-            if (
-                not is_finished
-            ):  # Local validation has found more invalid values. Without them, the message can be sent.
+            if not is_finished:
+                # Local validation has found more invalid values. Without them, the message can be sent.
                 await self._check_other_values(model, stand_ins, more)
         self.errors = {name: self.errors[name] for name in (WHOLE_FORM, *self.fields) if name in self.errors}
         return not self.errors

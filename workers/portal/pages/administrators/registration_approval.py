@@ -51,9 +51,8 @@ def build_approval_form(context: RequestContext, registration: ListedRegistratio
 def _reject_if_stale(form: Form, registration: ListedRegistration, shown: Mapping[str, str]) -> None:
     """Replace a posted form's errors if the registration has changed since the form was shown."""
     if obstacle := _describe_obstacle(registration):
-        form.errors = {
-            WHOLE_FORM: obstacle
-        }  # The page no longer has the form, so its fields' errors would make no sense.
+        # The page no longer has the form, so its fields' errors would make no sense.
+        form.errors = {WHOLE_FORM: obstacle}
     elif any(form.values[name] != value for name, value in shown.items()):
         form.errors = {WHOLE_FORM: _CHANGED}
         form.show(shown)  # The page shows the new details now, so it asks for the confirmations again.
