@@ -45,7 +45,7 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
                     "not_your_pharmacy", f"{fault.message} No records in this file were accepted.", field="content"
                 )
     numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
-    numbers |= await _find_voided_pharmacies(context, submission, contact)
+    numbers |= await find_voided_pharmacies(context, submission, contact)
     refuse_other_pharmacies(numbers, own_pharmacies, "content")
     if message.is_from_form:
         # The portal generated this file from a web form, so it must take effect completely or not at all.
@@ -77,7 +77,7 @@ def refuse_other_pharmacies(numbers: Collection[str], own: Mapping[str, Dispense
         raise Refuse("not_your_pharmacy", text, field=field)
 
 
-async def _find_voided_pharmacies(context: AnyContext, submission: ParsedSubmission, contact: str) -> set[str]:
+async def find_voided_pharmacies(context: AnyContext, submission: ParsedSubmission, contact: str) -> set[str]:
     """Return the pharmacies of the transaction that a file withdraws as a whole. Their contact may have changed since."""
     if submission.report.form != "void":
         return set()

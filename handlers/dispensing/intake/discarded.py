@@ -22,6 +22,7 @@ from handlers.dispensing.checks.salvage import SalvagedFile, SalvagedPharmacy, s
 from handlers.dispensing.feedback.delayed_files import find_recipients
 from handlers.dispensing.feedback.failed_files import DISCARDED_CHECK, find_missing_data, open_failed_file
 from handlers.dispensing.intake._overtaking_voids import find_earlier_void
+from handlers.dispensing.intake.contacts import find_voided_pharmacies
 from handlers.program.policy import Policy
 from handlers.secrets.held_messages import get_file
 from messages.asap.reader import FileReader
@@ -38,7 +39,7 @@ from messages.envelope import Envelope
 from messages.message import Message, normalize_address
 from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
-from store.dispensing import submissions
+from store.dispensing import dispensers, submissions
 from store.dispensing.awaited_changes import FillOutline
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.failed_files import AwaitedRecord
@@ -171,7 +172,8 @@ async def follow_up_discard(context: AnyContext, submission: ParsedSubmission) -
         follow_up = FollowUp(_REPLACED, is_replaced=True)
     else:
         request = _describe(context.message, submission, file_name)
-        follow_up = await _address(context, request, _find_affected(submission, missing), contact)
+        affected = await _find_affected(context, submission, missing, contact)
+        follow_up = await _address(context, request, affected, contact)
     failed = await _store_as_failed(context, submission, follow_up.text, file_name=file_name, contact=contact)
     if not is_voided:
         await open_failed_file(context, failed, contact)
@@ -191,9 +193,14 @@ def _is_replaced(submission: ParsedSubmission, missing: _MissingByDispenser) -> 
     return was_compared and not any(missing.values()) and not has_zero_reports
 
 
-def _find_affected(submission: ParsedSubmission, missing: _MissingByDispenser) -> _Affected:
-    if submission.report.form == "void":  # The void of a whole file names no pharmacy.
-        return _Affected(pharmacies=[], has_unknown_pharmacies=True)
+async def _find_affected(
+    context: AnyContext, submission: ParsedSubmission, missing: _MissingByDispenser, contact: str
+) -> _Affected:
+    if submission.report.form == "void":
+        # The void of a whole file names no pharmacy. A data submitter knows whose file it was, but a portal does not.
+        numbers = await find_voided_pharmacies(context, submission, contact) if contact else set()
+        register = await dispensers.load_by_number(context.tx, numbers) or {}
+        return _Affected(pharmacies=list(dict.fromkeys(register.values())), has_unknown_pharmacies=True)
     return _Affected(
         pharmacies=[dispenser for dispenser, awaited in missing.items() if dispenser and awaited],
         has_unknown_pharmacies=bool(missing.get(None)),
@@ -206,7 +213,9 @@ def _describe(message: Message | None, submission: ParsedSubmission, file_name: 
     if isinstance(message, DispensationZeroReported):
         return FollowUp(_RESEND_VALUES, f"Zero report for pharmacy ID {message.dispenser}")
     if submission.report.form == "void":
-        return FollowUp(_RESEND_FILE, f"The file that voids submission {submission.control_number}")
+        # Only its uploader can void a whole file, and that person may have left.
+        advice = f"{_RESEND_FILE} If that is not possible, void each record of submission {submission.control_number}."
+        return FollowUp(advice, f"The file that voids submission {submission.control_number}")
     name = f"Submission {submission.control_number}".strip()
     if get_file(message) is None or getattr(message, "is_from_form", False):
         return FollowUp(_RESEND_VALUES, name)
