@@ -12,6 +12,7 @@ from typing import Final
 from handlers.dispensing.checks.differing import is_other_fill
 from messages.asap import positions
 from messages.asap.frame import Frame, open_frame
+from messages.asap.normalization import normalize_value
 from messages.asap.records import STATUSES
 from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import Finding
@@ -164,16 +165,16 @@ def _read_segments(frame: Frame, rules: CheckRules) -> Iterator[tuple[str, list[
 
 def _read_numbers(pha: Sequence[str]) -> tuple[str, ...]:
     """Return the DEA number, the NPI and the NCPDP number."""
-    return tuple(
-        number[:_NUMBER_CHARS_MAX]
-        for number in (pha[positions.PHA_DEA].upper(), pha[positions.PHA_NPI], pha[positions.PHA_NCPDP])
-    )
+    dea = normalize_value("PHA03", pha[positions.PHA_DEA]).upper()
+    npi = normalize_value("PHA01", pha[positions.PHA_NPI])
+    ncpdp = normalize_value("PHA02", pha[positions.PHA_NCPDP])
+    return tuple(number[:_NUMBER_CHARS_MAX] for number in (dea, npi, ncpdp))
 
 
 def _read_record(dsp: Sequence[str]) -> AwaitedRecord | None:
     prescription_number = dsp[positions.DSP_PRESCRIPTION_NUMBER]
     filled_on = iso_date(dsp[positions.DSP_DATE_FILLED])
     if filled_on and prescription_number.isprintable() and 0 < len(prescription_number) <= IDENTIFIER_CHARS_MAX:
-        status = STATUSES.get(dsp[positions.DSP_STATUS], "new")
+        status = STATUSES.get(normalize_value("DSP01", dsp[positions.DSP_STATUS]), "new")
         return AwaitedRecord(prescription_number, filled_on, status, canonical_quantity(dsp[positions.DSP_QUANTITY]))
     return None

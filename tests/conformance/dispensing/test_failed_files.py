@@ -104,6 +104,18 @@ async def test_the_error_stays_until_every_readable_record_has_arrived(month):
     assert await month.open_errors() == []
 
 
+@pytest.mark.parametrize(("status", "dea"), [("2", DEA), ("1", DEA), ("02", "AB-1234563")])
+async def test_a_failed_file_may_spell_its_values_like_an_accepted_one(month, status, dea):
+    await month.send_file(2, FIRST)
+    correction = fill(2, number="7004", status=status, DSP10="3")
+    pharmacy = {"PHA01": "", "PHA02": "", "PHA03": dea}
+    month.go_to(3)
+    await hand_in(month, with_old_version(file("F3", correction, created_at=month.now, **pharmacy)))
+    assert await awaited(month) == ["7004"]
+    await month.send_file(4, correction, **pharmacy)
+    assert await awaited(month) == []
+
+
 async def test_a_test_file_neither_opens_nor_closes_an_error(month):
     body = as_test(file("C1", FIRST, SECOND, created_at=month.now))
     await hand_in(month, cut_off(body), sender="vendor")
