@@ -105,6 +105,15 @@ async def test_the_hour_slides(store: Store) -> None:
     assert await send(store, 110.1) == [BO.upper()]
 
 
+@pytest.mark.parametrize("combined", [frozenset(), frozenset({"ticket.opened"})])
+async def test_an_international_address_blocks_no_email(store: Store, combined: frozenset[str]) -> None:
+    """Python and the databases disagree about the lowercase form of some of these."""
+    addresses = ["Émile@example.org", "Ángel@example.org", "ángel@example.org", "strauß@example.org", BO]
+    for address in addresses:
+        await stage(store, 1, address)
+    assert await send(store, 0, RecipientRules(combined=combined)) == addresses
+
+
 async def test_two_relays_together_keep_the_limit(store: Store) -> None:
     await stage(store, 5)
     assert len(await lease(store, 0, by="other", most=2)) == 2
