@@ -193,20 +193,22 @@ async def _find_searches_for_patient(
 async def _record_patient_audit(
     context: HandlerContext[HistoryPatientAudited], choice: _PatientChoice, persons: Iterable[AuditedPerson]
 ) -> None:
-    """Record that the administrator has audited this patient, and has seen the names of the other candidates."""
+    """Record that the administrator has audited these patients, and has seen the names of the other candidates."""
     message = context.message
     other_ids = [person.patient_id for person in persons if not person.is_included]
     await record_message_view(context, "similar", other_ids, reason=message.reason)
-    patient = _build_recorded_criteria(choice.selected[0]) if choice.selected else message.patient
-    await searches.log_audit(
-        context.tx,
-        "patient_audit",
-        message.requester,
-        message.reason,
-        patient=patient,
-        now=context.now,
-        seq=context.seq,
-    )
+    # A later audit finds this one by name and birth date, so each that is different needs an entry.
+    audited_names = dict.fromkeys(map(_build_recorded_criteria, choice.selected))
+    for patient in audited_names or [message.patient]:
+        await searches.log_audit(
+            context.tx,
+            "patient_audit",
+            message.requester,
+            message.reason,
+            patient=patient,
+            now=context.now,
+            seq=context.seq,
+        )
 
 
 def _build_recorded_criteria(match: Match) -> Criteria:

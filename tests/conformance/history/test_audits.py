@@ -226,6 +226,20 @@ async def test_namesakes_are_a_choice_and_do_not_share_their_reports(office):
     assert (await office.send(unlisted)).code == "not_listed"
 
 
+async def test_an_audit_of_two_patients_is_recorded_for_each(office):
+    patients = (MARIA, ("Maria", "Example", "1980-02-01"))
+    for patient in patients:
+        await office.fills(*patient)
+    await office.read_all()
+    choice = await of_patient(office, "Mari", *MARIA[1:])
+    both_ids = tuple(person.patient_id for person in choice.audit.persons)
+    await of_patient(office, "Mari", *MARIA[1:], patient_ids=both_ids, reason="Both.")
+    for patient in patients:
+        searches = (await of_patient(office, *patient, requester="AL")).audit.searches
+        (entry,) = [search for search in searches if search.reason == "Both."]
+        assert (entry.act, [str(name.date_of_birth) for name in entry.names]) == ("patient_audit", [patient[2]])
+
+
 async def test_rule_124_audits_are_audited_and_nobody_audits_themselves(office):
     await office.ask("ADA", *MARIA)
     facts = IdentifyingFacts(
