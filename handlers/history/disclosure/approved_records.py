@@ -8,10 +8,14 @@ from __future__ import annotations
 
 import json
 from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
 
+from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matching import Names, PatientQuery, is_exact_match
-from handlers.patients.namesakes import ParsedRecord
+from handlers.patients.names import repair_encoding
+from handlers.patients.namesakes import ParsedRecord, middle_words
 from handlers.patients.normalization import read_identity
 from handlers.patients.persons import load_patients_with_unprojected, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
@@ -23,6 +27,17 @@ from store.patients import patients
 
 _SURVIVING_PATIENT = ""
 """This stands for the patient into whom the others were merged."""
+_CITY: Final = "PAT14"
+
+
+class _RequestedPerson(NamedTuple):
+    """The person whom an approved request is about."""
+
+    query: PatientQuery
+    middle: Sequence[str]
+    """The words of the middle name, if the request or the list had one."""
+    listed: ListedPerson | None
+    """The person as the list showed them, if the investigator chose from one."""
 
 
 async def load_approved_records(tx: Transaction, request: Request, patient_id: str) -> Sequence[Row] | None:
@@ -34,7 +49,7 @@ async def load_approved_records(tx: Transaction, request: Request, patient_id: s
     if not ids_at_approval:
         return None
     person = _read_requested_person(request, patient_id)
-    records = await _load_current_records(tx, patient_id, born_on=person.born_on)
+    records = await _load_current_records(tx, patient_id, born_on=person.query.born_on)
     requested_record = _find_requested_record(records, person)
     if requested_record is None:
         return ()
@@ -72,22 +87,37 @@ async def _load_current_records(tx: Transaction, patient_id: str, *, born_on: st
     return select_patient_records([patient_id], patients_with_key)
 
 
-def _find_requested_record(records: Sequence[ParsedRecord], person: PatientQuery) -> ParsedRecord | None:
+def _find_requested_record(records: Sequence[ParsedRecord], person: _RequestedPerson) -> ParsedRecord | None:
     """Return the record that fits the request best. Several of the merged patients may have the requested name."""
-
-    def rank(record: ParsedRecord) -> tuple[bool, bool]:
-        has_requested_zip = record.zip == person.zip
-        has_known_sex = record.row["patient_gender"] in ("F", "M")
-        return has_requested_zip, has_known_sex
-
-    exact_matches = [record for record in records if is_exact_match(person, read_identity(record.row))]
-    return max(exact_matches, key=rank, default=None)
+    exact_matches = [record for record in records if is_exact_match(person.query, read_identity(record.row))]
+    return max(exact_matches, key=partial(_rank_record, person), default=None)
 
 
-def _read_requested_person(request: Request, patient_id: str) -> PatientQuery:
+def _rank_record(person: _RequestedPerson, record: ParsedRecord) -> tuple[bool, ...]:
+    """Compare the details that tell namesakes apart, the strongest first."""
+    sex = record.row["patient_gender"]
+    has_requested_zip = record.zip == person.query.zip
+    has_other_middle_name = middle_names_conflict(person.middle, record.traits.middle)
+    has_requested_middle_name = bool(person.middle and record.traits.middle) and not has_other_middle_name
+    has_listed_sex = person.listed is not None and person.listed.gender == sex
+    has_listed_city = person.listed is not None and person.listed.town == repair_encoding(record.original(_CITY))
+    has_known_sex = sex in ("F", "M")
+    return (
+        has_requested_zip,
+        not has_other_middle_name,
+        has_listed_sex,
+        has_listed_city,
+        has_requested_middle_name,
+        has_known_sex,
+    )
+
+
+def _read_requested_person(request: Request, patient_id: str) -> _RequestedPerson:
     """Return the person whom the investigator chose from a list, or else the one who was searched for."""
     criteria = Criteria.model_validate_json(request.criteria)
-    listed = dict(json.loads(request.persons)).get(patient_id)
-    person = ListedPerson.model_validate_json(listed) if listed else criteria
+    listed_json = dict(json.loads(request.persons)).get(patient_id)
+    listed = ListedPerson.model_validate_json(listed_json) if listed_json else None
+    person = listed or criteria
     names = Names.written(person.last_name, person.first_name)
-    return PatientQuery(names, person.date_of_birth.isoformat(), person.gender or "", (criteria.zip or "")[:5])
+    query = PatientQuery(names, person.date_of_birth.isoformat(), person.gender or "", (criteria.zip or "")[:5])
+    return _RequestedPerson(query, middle_words(person.middle_name or ""), listed)

@@ -1,14 +1,16 @@
 """A site can merge patients whose records clearly belong to one person (rules 97, 117). All people are made up."""
 
 from datetime import date, timedelta
+from functools import partial
 
 import pytest
 
 from handlers.history.disclosure.approved_records import load_approved_records
 from handlers.outcomes import Done
 from handlers.patients.automatic_merges import apply_check, check_next_match
+from handlers.patients.keys import Person, patient_key
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
-from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone, PatientToldApart
 from messages.review import ReviewCaseOpened
 from store.history import requests
 from store.patients import patients, proposals
@@ -230,6 +232,35 @@ async def test_a_merge_does_not_widen_an_approved_request(office, is_automatic):
         assert list_spellings(answer) == [last_name]
     answer = await office.open(HistoryReportCollected, requester="OFFICER", request_id=approved_after)
     assert list_spellings(answer) == ["FENELLY", "FENNELLY"]
+
+
+@pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)  # The rule has no SQL of its own.
+@pytest.mark.parametrize("is_chosen", [False, True])
+async def test_an_approval_keeps_its_patient_when_namesakes_are_merged(office, is_chosen):
+    """The request has the middle name, or the investigator selects one of two patients by the city."""
+    namesakes = {"ANN": {"city": "HARTFORD"}, "ROSE": {"city": "NORWICH", **ELSEWHERE}}
+    await open_case(office)
+    for middle_name, home in namesakes.items():
+        await fill(office, "Fennelly", **home, **({} if is_chosen else {"middle_name": middle_name}))
+    await settle(office, is_on=False)
+    key = patient_key(Person("FENNELLY", "NORA", BORN_ON, "F", ""))
+    first_id, second_id = (await office.send(PatientToldApart(patient_id=key, **DECISION))).result["patient_ids"]
+    collect = partial(office.open, HistoryReportCollected, requester="OFFICER")
+    request_ids, lists = {}, {}
+    for name in namesakes:
+        request_ids[name] = await approve_request(office, "FENNELLY", **({} if is_chosen else {"middle_name": name}))
+        if is_chosen:
+            lists[name] = await collect(request_id=request_ids[name])
+    office.now += timedelta(minutes=1)
+    assert isinstance(await office.send(PatientMerged(patient_id=first_id, same_as=(second_id,), **DECISION)), Done)
+
+    for name, home in namesakes.items():
+        if is_chosen:
+            (number,) = [person.no for person in lists[name].persons if person.town == home["city"]]
+            answer = await office.choose("OFFICER", lists[name], number)
+        else:
+            answer = await collect(request_id=request_ids[name])
+        assert (answer.report.patient.town, len(answer.report.fills)) == (home["city"], 1)
 
 
 async def test_an_approved_request_keeps_its_period_after_a_merge(office):
