@@ -6,12 +6,13 @@ Only administrators and, for accesses, the patient see these.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Iterator
+from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
+from functools import partial
 from operator import itemgetter
 from typing import Final, NamedTuple
 
 from handlers.history.contents.cases import find_withholding_cases
-from handlers.history.contents.patient_ids import load_patient_ids
+from handlers.history.contents.patient_ids import PatientIds, load_patient_ids
 from handlers.program.policy import Policy
 from messages.history_report import Access, PostedAlert
 from store.contract import Row, Transaction, parse_timestamp
@@ -80,11 +81,24 @@ async def _load_access_rows(tx: Transaction, people: Collection[str]) -> list[Ro
     """Return the releases of these patients' fills, and the staff's views of their records, newest first."""
     ids = await load_patient_ids(tx, people)
     keys = ids.stored_keys
-    rows = list(await releases.load_by_patient_keys(tx, keys, limit=_ACCESS_MAX * len(keys)))
+    load_releases = partial(releases.load_by_patient_keys, tx, keys)
+    rows = await _load_own_rows(load_releases, ids, wanted=_ACCESS_MAX * len(keys))
     for key in sorted(keys):
-        rows += await views.load_staff_views(tx, key, limit=_ACCESS_MAX)
-    own_rows = [row for row in rows if ids.covers(row["patient_id"], row["released_at"])]
-    return sorted(own_rows, key=itemgetter("released_at", "seq"), reverse=True)
+        rows += await _load_own_rows(partial(views.load_staff_views, tx, key), ids, wanted=_ACCESS_MAX)
+    return sorted(rows, key=itemgetter("released_at", "seq"), reverse=True)
+
+
+async def _load_own_rows(
+    load_newest: Callable[..., Awaitable[Sequence[Row]]], ids: PatientIds, *, wanted: int
+) -> list[Row]:
+    """Return all rows about these patients, or at least ``wanted``. Those of a namesake share the key, and must not count."""
+    limit = wanted
+    while True:
+        rows = await load_newest(limit=limit)
+        own_rows = [row for row in rows if ids.covers(row["patient_id"], row["released_at"])]
+        if len(rows) < limit or len(own_rows) >= wanted:
+            return own_rows
+        limit *= 2
 
 
 def _read_case(row: Row) -> Case:

@@ -7,6 +7,7 @@ from datetime import date, timedelta
 import pytest
 
 from handlers.history.auditing import audits
+from handlers.history.contents import oversight
 from messages.delegate import DelegateUnlinked
 from messages.dispenser import DispenserRegistered
 from messages.history import (
@@ -238,6 +239,18 @@ async def test_an_audit_of_two_patients_is_recorded_for_each(office):
         searches = (await of_patient(office, *patient, requester="AL")).audit.searches
         (entry,) = [search for search in searches if search.reason == "Both."]
         assert (entry.act, [str(name.date_of_birth) for name in entry.names]) == ("patient_audit", [patient[2]])
+
+
+async def test_many_reports_on_a_namesake_do_not_hide_an_access(office, monkeypatch):
+    monkeypatch.setattr(oversight, "_ACCESS_MAX", 2)
+    for middle_name in ("ANN", "ROSE"):
+        await office.fills(*MARIA, patient={"middle_name": middle_name})
+    await office.read_all()
+    await office.ask("ADA", *MARIA, middle_name="Ann")
+    for _ in range(5):
+        await office.ask("BO", *MARIA, middle_name="Rose")
+    report = (await office.ask("JO", *MARIA, middle_name="Ann", reason="A complaint.")).report
+    assert [access.name.split()[-1] for access in report.access] == ["Prescriber"]
 
 
 async def test_rule_124_audits_are_audited_and_nobody_audits_themselves(office):
