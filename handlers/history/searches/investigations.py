@@ -20,8 +20,8 @@ from store.accounts import accounts
 from store.history import approvals, requests
 from store.history.requests import Request
 
-_COLLECTED_FROM = frozenset({"approved", "choose", "no-data"})
-"""The states in which a request can be collected. In the last two, an earlier search found a list to choose from, or nobody."""
+_COLLECTED_FROM = frozenset({"approved", "choose", "no-data", "error"})
+"""The states in which a request can be collected. In the last three, an earlier search found a list or nobody, or failed."""
 _NOT_PENDING = Refuse("nothing_to_decide", "There is no pending request with this ID.", field="request_id")
 
 

@@ -12,7 +12,7 @@ from handlers.patients.keys import Person, patient_key
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone, PatientToldApart
 from messages.review import ReviewCaseOpened
-from store.history import requests
+from store.history import fills, requests
 from store.patients import patients, proposals
 from store.registration import agencies
 from tests.helpers.databases import change, rows
@@ -261,6 +261,19 @@ async def test_an_approval_keeps_its_patient_when_namesakes_are_merged(office, i
         else:
             answer = await collect(request_id=request_ids[name])
         assert (answer.report.patient.town, len(answer.report.fills)) == (home["city"], 1)
+
+
+async def test_an_approval_outlasts_a_search_that_was_incomplete(office, monkeypatch):
+    monkeypatch.setattr(fills, "SEARCHED_MAX", 1)
+    monkeypatch.setattr(fills, "UNREAD_MAX", 1)
+    await open_case(office)
+    await office.fills("Otto", "Other", "1980-01-02", number=2)
+    await fill(office, "Fennelly")
+    request_id = await approve_request(office, "FENNELLY")
+    collect = partial(office.open, HistoryReportCollected, requester="OFFICER", request_id=request_id)
+    assert (await collect()).outcome == "error"
+    await office.read_all()
+    assert list_spellings(await collect()) == ["FENNELLY"]
 
 
 async def test_an_approved_request_keeps_its_period_after_a_merge(office):
