@@ -222,6 +222,13 @@ def test_capitals_become_readable(reported: str, shown: str) -> None:
     assert readable(reported) == shown
 
 
+@pytest.mark.parametrize(("marks", "is_shown"), [((), True), (("imported", "written_on_unknown"), False)])
+def test_the_date_written_is_shown_only_if_it_was_reported(marks: tuple[str, ...], is_shown: bool) -> None:
+    """An imported fill without that date is stored with a substitute."""
+    one = changed(fill(1, 5, **OXYCODONE), written_on=date(2026, 10, 17), marks=marks)
+    assert ("Oct\u00a017,\u00a02026" in report_page(report(one))) == is_shown
+
+
 def test_phones_and_days_are_written_for_people() -> None:
     """An extension or a foreign number stays as it is."""
     assert [format_phone(text) for text in ("8605550107", "+1 (860) 555-0107", "+49 30 1234")] == [
