@@ -35,6 +35,8 @@ _WAIT_AFTER_FAILURE = timedelta(days=6)
 
 async def email_new_alerts(context: Context) -> AsyncIterator[None]:
     """Email each prescriber who has new alerts, or has missed an email about unread ones. Yield after each page of them."""
+    if context.today < context.policy.first_day:  # The emails would be discarded, so no alert may count as sent.
+        return
     yesterday = context.today - timedelta(days=1)
     last_run_on = await sweep_runs.find_previous_run_date(context.tx, "clinical_alerts", context.today) or yesterday
     # A late record can reveal an alert that was raised months ago. It is emailed only if it has continued since this day.
