@@ -20,7 +20,7 @@ from store.accounts import prescriber_numbers
 from store.contract import Row
 from store.dispensing import unprojected_patients
 from store.patients import similar_names
-from store.reviews import projection_progress, spans, treatments
+from store.reviews import catch_up, projection_progress, spans, treatments
 from store.reviews.projection_progress import Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position
@@ -85,6 +85,8 @@ class MessageProjector:
         await self._apply_backlog(backlog, _Mode(may_exist=True))
         await self._link_searched_names(seq - 1, seq)
         await self._delete_unprojected_rows(seq - 1, backlog)
+        if backlog:
+            await self.db.write(partial(catch_up.repeat_search_of_message, seq=seq))
         await self.db.write(lambda tx: projection_progress.delete_late(tx, seq))
 
     async def read_ahead(self, progress: Progress, batch_seqs: Sequence[int]) -> bool:

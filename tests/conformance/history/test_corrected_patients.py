@@ -7,6 +7,7 @@ import pytest
 
 from messages.patient import PatientAlertPosted, PatientMergeDeclined
 from messages.review import ReviewRecorded
+from store.messaging import inbox
 from store.reviews import projection_progress
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
@@ -21,7 +22,7 @@ from tests.helpers.merges import (
     settle,
 )
 from tests.helpers.people import PRESCRIBER, open_account
-from tests.helpers.records import NOW, bring, know_drugs, record
+from tests.helpers.records import NOW, bring, envelope, handle, know_drugs, receive, record
 
 NORA = {"first_name": "NORA", "last_name": "FENNELLY", "date_of_birth": BORN_ON, "gender": "F"}
 TYPO = {"first_name": "NROA"}
@@ -381,3 +382,26 @@ async def test_a_viewed_false_alert_does_not_hide_a_real_one_that_begins_after_i
     await report(office, -20, {}, "revise", quantity="120")
     query = "SELECT raised_on, is_unsent, viewed_on < noticed_on FROM clinical_alerts WHERE prescriber = 'AS1234563'"
     assert await rows(office.store, query) == [(str(date(2026, 6, 9)), is_news, True)]
+
+
+async def test_everything_follows_a_correction_that_was_retried(office):
+    await treat(office, TYPO)
+    await report(office, DAYS[0], {}, "revise")
+    filled_on = NOW.date() + timedelta(days=DAYS[1])
+    message = envelope(record(f"RX{-DAYS[1]}", patient=NORA, filled_on=filled_on, quantity="240", status="revise"))
+
+    async def fail(tx):
+        seq = await receive(tx, message)
+        await inbox.settle(tx, seq, "waiting", None, office.now)
+        return seq
+
+    async def retry(tx):
+        await inbox.settle(tx, seq, "done", None, office.now)
+        await handle(tx, message, seq, office.now)
+
+    seq = await office.store.write(fail)
+    await settle(office, alert_daily_mme=90)
+    await office.store.write(retry)
+    await settle(office, alert_daily_mme=90)
+    assert await is_reviewed(office)
+    assert await count_accesses(office) == 1
