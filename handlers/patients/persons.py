@@ -134,8 +134,9 @@ async def _separate_patients(
 
     await load_value_frequencies(tx, collect_name_variants(human_entries), counts)
     by_home = await _do_addresses_separate(tx, decided_id, entries, lookup)
-    evidence = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
-    if evidence and not await _is_declared_one_person(tx, decided_id, evidence):
+    evidence_by_id = _collect_namesake_evidence(human_entries, lookup, counts, by_home=by_home)
+    evidence = set[str]().union(*evidence_by_id.values())
+    if evidence and not await _is_evidence_dismissed(tx, decided_id, evidence_by_id):
         groups = group_by_person(human_entries, counts, by_home=by_home)
         return animals + _build_namesakes(decided_id, groups, evidence)
     if animals and human_entries:
@@ -192,8 +193,8 @@ async def _has_only_automatic_merges(tx: Transaction, entries: Iterable[ParsedRe
 
 def _collect_namesake_evidence(
     entries: Iterable[ParsedRecord], lookup: PatientLookup, counts: ValueFrequencies, *, by_home: bool
-) -> set[str]:
-    """Return the reasons why these records belong to several people, or an empty set if they belong to one.
+) -> dict[str, set[str]]:
+    """Return each unmerged ID whose records belong to several people, with the reasons.
 
     Differences between merged IDs are not evidence, because the administrator who merged them has seen how they differ. If the
     system merged them, a contradiction undoes the merge instead (``merge_rechecks.py``).
@@ -201,12 +202,13 @@ def _collect_namesake_evidence(
     entries_by_unmerged_id: dict[str, list[ParsedRecord]] = defaultdict(list)
     for entry in entries:
         entries_by_unmerged_id[lookup.id_of_entry(entry)].append(entry)
-    evidence: set[str] = set()
-    for own_entries in entries_by_unmerged_id.values():
+    evidence_by_id = {}
+    for unmerged_id, own_entries in entries_by_unmerged_id.items():
         person_count = len(group_by_person(own_entries, counts, by_home=by_home))
         if person_count > 1:
-            evidence |= evidence_of_namesakes(own_entries) or {f"{_ADDRESS_EVIDENCE}: {person_count} persons"}
-    return evidence
+            address_evidence = {f"{_ADDRESS_EVIDENCE}: {person_count} persons"}
+            evidence_by_id[unmerged_id] = evidence_of_namesakes(own_entries) or address_evidence
+    return evidence_by_id
 
 
 def _assign_namesake_ids(groups: Sequence[Group], key: str) -> list[str]:
@@ -221,6 +223,18 @@ def _assign_namesake_ids(groups: Sequence[Group], key: str) -> list[str]:
         patient_id if uses[patient_id] == 1 else entry.id_by_home
         for patient_id, entry in zip(ids_by_traits, oldest_entries, strict=True)
     ]
+
+
+async def _is_evidence_dismissed(tx: Transaction, decided_id: str, evidence_by_id: Mapping[str, Set[str]]) -> bool:
+    """Return whether administrators have dismissed all evidence of namesakes, for the whole patient or for each merged ID.
+
+    A mix-up stays under its ID when that ID is merged into another patient, and says nothing about that other patient.
+    """
+    if await _is_declared_one_person(tx, decided_id, set[str]().union(*evidence_by_id.values())):
+        return True
+    if evidence_by_id.keys() == {decided_id}:
+        return False
+    return all([await _is_declared_one_person(tx, own_id, evidence) for own_id, evidence in evidence_by_id.items()])
 
 
 async def _is_declared_one_person(tx: Transaction, patient_id: str, evidence: Set[str]) -> bool:

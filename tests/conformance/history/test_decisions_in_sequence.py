@@ -1,0 +1,45 @@
+"""One decision about a patient does not lose another, or a pending match (rules 117 to 119). All people are made up."""
+
+import pytest
+
+from handlers.patients.keys import Person, patient_key
+from messages.patient import PatientMerged, PatientMergeDeclined
+from tests.conformance.history.identities import KEY, MARIA
+from tests.helpers.patient_matches import ADMINISTRATOR, proposals
+
+MARRIED = ("Maria", "Quill", "1991-05-06")
+
+
+async def add_namesakes(office, patient):
+    for middle_name in ("ELENA", "ISABEL"):
+        await office.fills(*patient, patient={"middle_name": middle_name})
+
+
+async def merge_into_married_name(office):
+    married_key = patient_key(Person("Quill", "Maria", "1991-05-06", "F", ""))
+    await office.send(PatientMerged(patient_id=married_key, same_as=(KEY,), **ADMINISTRATOR))
+
+
+@pytest.mark.parametrize("steps", [("close", "merge"), ("merge", "close")], ids=" and ".join)
+async def test_a_closed_mix_up_stays_closed_in_a_merge(office, steps):
+    await add_namesakes(office, MARIA)
+    (mix_up,) = await proposals(office)
+    await office.fills(*MARRIED)
+    for step in steps:
+        if step == "merge":
+            await merge_into_married_name(office)
+        else:
+            await office.send(PatientMergeDeclined(proposal=mix_up.no, **ADMINISTRATOR))
+    answer = await office.ask("ADA", *MARIA)
+    assert answer.outcome == "complete"
+    assert len(answer.report.fills) == 3
+
+
+async def test_a_closed_mix_up_does_not_settle_that_of_the_other_merged_patient(office):
+    await add_namesakes(office, MARIA)
+    (mix_up,) = await proposals(office)
+    await office.send(PatientMergeDeclined(proposal=mix_up.no, **ADMINISTRATOR))
+    await add_namesakes(office, MARRIED)
+    await proposals(office)
+    await merge_into_married_name(office)
+    assert (await office.ask("ADA", *MARRIED)).outcome == "choose"
