@@ -14,6 +14,7 @@ from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import split_patient_id
 from handlers.patients.lookup import load_patient_lookup
+from handlers.patients.match_evidence import reopen_supported_matches
 from handlers.registry import handles
 from messages.patient import (
     PatientMerged,
@@ -204,8 +205,12 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     key = context.message.patient_id
     await patients.lock_decisions(context.tx)
     await _check_not_merged(context.tx, key)
+    separated_ids = (await load_patient_lookup(context.tx, [key])).patients
     if not await patients.rejoin(context.tx, key, _build_decision(context)):
         raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
+    # The separated people's IDs name nobody now, so their matches could no longer be merged.
+    for match in await proposals.load_matches(context.tx, separated_ids, "open"):
+        await proposals.decide(context.tx, match.no, "ended", _build_decision(context))
     await _reassess_key(context, key, mix_up_state="declined")
     return Done({"patient_id": key})
 
@@ -218,6 +223,9 @@ async def _reassess_key(context: HandlerContext[Any], key: str, mix_up_state: St
     await treatments.mark_for_recount(context.tx, [key])
     await proposals.end_key_proposals(context.tx, key, mix_up_state, _build_decision(context))
     await identities.compare_again(context.tx, key)
+    # The comparison has no new evidence for the matches that the opposite decision ended, so it would not open them.
+    lookup = await load_patient_lookup(context.tx, [key])
+    await reopen_supported_matches(context.tx, lookup.patients, now=context.now)
 
 
 async def _check_not_merged(tx: Transaction, key: str) -> None:

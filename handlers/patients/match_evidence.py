@@ -35,7 +35,7 @@ _REASON: Final = "The records that suggested this match were corrected or voided
 async def find_outdated_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> list[Proposal]:
     """Return the matches that a range of records ends or opens again. ``new_people`` are the patients of its active records."""
     open_matches = await _load_matches(tx, await _load_corrected_people(tx, span), "open")
-    ended_matches = [match for match in await _load_matches(tx, new_people, "ended") if match.decided_by == SYSTEM]
+    ended_matches = await _load_matches(tx, new_people, "ended")
     unsupported = [match for match in open_matches if not await is_supported(tx, match)]
     return unsupported + [match for match in ended_matches if await is_supported(tx, match)]
 
@@ -51,6 +51,12 @@ async def update_outdated_matches(tx: Transaction, matches: Iterable[Proposal], 
         await treatments.mark_for_recount(tx, set(current_ids.values()))
         # This match may have kept another from being merged.
         await merge_checks.request_check(tx, current_ids.values())
+
+
+async def reopen_supported_matches(tx: Transaction, patient_ids: Collection[str], *, now: datetime) -> None:
+    """Open those ended matches of these patients that the records support again."""
+    ended_matches = await proposals.load_matches(tx, patient_ids, "ended")
+    await update_outdated_matches(tx, [match for match in ended_matches if await is_supported(tx, match)], now)
 
 
 async def find_changed_matches(tx: Transaction, span: Span, new_people: Collection[KeyAndZip]) -> Sequence[Proposal]:

@@ -3,11 +3,13 @@
 import pytest
 
 from handlers.patients.keys import Person, patient_key
-from messages.patient import PatientMerged, PatientMergeDeclined
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientRejoined, PatientToldApart
 from tests.conformance.history.identities import KEY, MARIA
+from tests.helpers.databases import rows
 from tests.helpers.patient_matches import ADMINISTRATOR, proposals
 
 MARRIED = ("Maria", "Quill", "1991-05-06")
+MISSPELLED = ("Maria", "Olmeda", "1991-05-06")
 
 
 async def add_namesakes(office, patient):
@@ -43,3 +45,23 @@ async def test_a_closed_mix_up_does_not_settle_that_of_the_other_merged_patient(
     await proposals(office)
     await merge_into_married_name(office)
     assert (await office.ask("ADA", *MARRIED)).outcome == "choose"
+
+
+async def list_pending_matches(office):
+    await proposals(office)
+    return await rows(office.store, "SELECT patient_id, other_id FROM patient_proposals WHERE state = 'open'")
+
+
+async def test_a_pending_match_follows_a_separation_and_its_undoing(office):
+    await office.fills(*MARIA)
+    await office.fills(*MISSPELLED)
+    original = await list_pending_matches(office)
+    await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
+    separated = await list_pending_matches(office)
+    assert len(original) == len(separated) == 1
+    assert separated != original
+
+    await office.send(PatientRejoined(patient_id=KEY, **ADMINISTRATOR))
+    assert await list_pending_matches(office) == original
+    await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
+    assert await list_pending_matches(office) == separated
