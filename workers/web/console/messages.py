@@ -7,6 +7,7 @@ from typing import Final
 
 from starlette.responses import Response
 
+from messages.errors import Permanent
 from store.contract import Transaction
 from store.messaging import dead_letters
 from store.messaging.message_search import RECEIVED, ListedMessage
@@ -183,11 +184,14 @@ async def reveal(context: ConsoleContext) -> Response:
     decision = context.decision()
     if decision is None:
         return context.refuse(path)
-    letter = await read_dead_letter(context.site.store, letter_number, decision)
+    letter = await read_dead_letter(context.site.store, letter_number)
     if letter is None or letter["seq"] != context.request.path_params["seq"]:
         return context.refuse(path, "The content of this message is not available.")
-    # This decrypts the body. With ``is_needed=True``, a missing key raises an error.
-    body, _ = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=True)
+    try:
+        body, _ = open_dead_letter(letter, context.site.settings.private_keys(), is_needed=True)
+    except Permanent as error:  # The key is missing.
+        return context.refuse(path, f"The content of this message is not available. {error}")
+    await read_dead_letter(context.site.store, letter_number, reveal=decision)  # This records the disclosure.
     page = await message_page(context, safe_text.revealed(body.decode("utf-8", "replace")))
     page.headers["Refresh"] = f"{REVEALED_SECONDS}; url={path}"
     return page

@@ -200,6 +200,7 @@ class ConsoleContext:
             current_path=self.request.url.path,
             flash_message=flash_message,
             is_refusal=self.session.is_refusal,
+            is_refreshable=self.request.method == "GET" and status != 404,  # A refresh loads the same URL with GET.
             operator=safe_text.sentence(self.session.operator),
             checked_at=SafeText(format_time(self.now.astimezone(zone), seconds=True)),
             at=self.at,

@@ -1,0 +1,50 @@
+"""A console page sends its forms to the right place, and reports what really happened."""
+
+from __future__ import annotations
+
+import re
+from dataclasses import replace
+from datetime import UTC, datetime
+
+
+from store.contract import Transaction
+from store.messaging import dead_letters, inbox
+from tests.helpers.databases import rows
+from tests.unit.workers.cli.filled_store import message
+from tests.unit.workers.web.console_desk import BUG, Desk, desk, fail
+
+__all__ = ["desk"]  # a fixture
+
+
+async def test_a_message_can_be_discarded_while_its_content_is_shown(desk: Desk) -> None:
+    await fail(desk.site.store, 1)
+    await desk.sign_in()
+    path = "/messages/1/reveal"
+    page = (await desk.browser.post(path, {"no": "1", "why": "The sender asks."})).text
+    (target,) = re.findall(r'discard this message</h2>\s*<form method="post"(?: action="([^"]+)")?', page)
+    await desk.browser.post(target or path, {"do": "discard", "no": "1", "why": "It is a test message."})
+    assert await desk.open_failures() == 0
+
+
+async def test_a_page_refreshes_itself_only_if_its_url_can_be_loaded_again(desk: Desk) -> None:
+    """Otherwise it would claim to be out of date after five seconds."""
+    await fail(desk.site.store, 1)
+    await desk.sign_in()
+    assert 'id="pause"' in (await desk.browser.get("/messages/1")).text
+    assert 'id="pause"' not in (await desk.browser.get("/messages/2")).text
+    assert 'id="pause"' not in (await desk.browser.post("/messages/1/reveal", {"no": "1", "why": "Asked."})).text
+
+
+async def test_content_without_its_key_is_no_database_outage_and_no_disclosure(desk: Desk) -> None:
+    now = datetime.now(UTC)
+    envelope = replace(message("m1"), sealed_with="retired")
+
+    async def fail_sealed(tx: Transaction) -> None:
+        (seq,) = (await inbox.claim_all(tx, [envelope], now)).values()
+        await inbox.settle(tx, seq, "dead", None, now)
+        await dead_letters.put(tx, seq=seq, envelope=envelope, reason=BUG, origin="process", attempts=5, now=now)
+
+    await desk.site.store.write(fail_sealed)
+    await desk.sign_in()
+    assert "is not available. The encrypted body" in await desk.said("/messages/1/reveal", {"no": "1", "why": "Asked."})
+    assert await rows(desk.site.store, "SELECT act FROM operator_acts") == []
