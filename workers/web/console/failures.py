@@ -16,6 +16,8 @@ from typing import Final
 from starlette.responses import Response
 
 from handlers.operations.operator_alerts import list_running_processes
+from messages.answer import Answer
+from store.contract import Row
 from store.messaging import dead_letters, deferred
 from store.operations import message_history
 from store.operations.overview import FailureGroup, Status
@@ -225,6 +227,8 @@ async def _await_outcome(context: ConsoleContext, seq: int, begun_at: datetime) 
     while context.now - begun_at < timedelta(seconds=_TRY_SECONDS):
         message = await store.read(lambda tx: message_history.get(tx, seq))
         state = message["state"] if message is not None else "waiting"
+        if message is not None and _is_partly_accepted(message):
+            return TrialResult(SafeText(f"Message {seq} was only partly accepted."), is_good=False)
         if state == "done":
             return TrialResult(
                 SafeText(f"Message {seq} succeeded after {safe_text.duration(context.now - begun_at)}."), is_good=True
@@ -241,6 +245,11 @@ async def _await_outcome(context: ConsoleContext, seq: int, begun_at: datetime) 
         SafeText(f"Message {seq} has not been replayed yet. Check that a relay and a worker are running."),
         is_good=False,
     )
+
+
+def _is_partly_accepted(message: Row) -> bool:
+    reply_json = message["answer"]
+    return bool(reply_json) and Answer.model_validate_json(reply_json).status == "partly_accepted"
 
 
 def _list_outcomes(rehearsal: Rehearsal) -> Sequence[tuple[bool, int, str]]:

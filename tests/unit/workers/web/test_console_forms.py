@@ -6,12 +6,16 @@ import re
 from dataclasses import replace
 from datetime import UTC, datetime
 
+import pytest
 
+from messages.answer import Answer
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from tests.helpers.databases import rows
 from tests.unit.workers.cli.filled_store import message
 from tests.unit.workers.web.console_desk import BUG, Desk, desk, fail
+from workers.web.console import failures
+from workers.web.console.request_context import TrialResult
 
 __all__ = ["desk"]  # a fixture
 
@@ -48,3 +52,18 @@ async def test_content_without_its_key_is_no_database_outage_and_no_disclosure(d
     await desk.sign_in()
     assert "is not available. The encrypted body" in await desk.said("/messages/1/reveal", {"no": "1", "why": "Asked."})
     assert await rows(desk.site.store, "SELECT act FROM operator_acts") == []
+
+
+@pytest.mark.parametrize(("status", "text"), [("accepted", "succeeded"), ("partly_accepted", "only partly accepted")])
+async def test_a_trial_replay_tells_a_partial_success_from_a_full_one(desk: Desk, monkeypatch, status, text) -> None:
+    await_outcome = failures._await_outcome
+
+    async def process_at_once(context, seq: int, begun_at: datetime) -> TrialResult:
+        reply = Answer(status=status, message_id="m0", kind="ticket.opened").model_dump_json()
+        await desk.site.store.write(lambda tx: inbox.settle(tx, seq, "done", reply, begun_at))
+        return await await_outcome(context, seq, begun_at)
+
+    monkeypatch.setattr(failures, "_await_outcome", process_at_once)
+    cause = await fail(desk.site.store, 2)
+    await desk.sign_in()
+    assert text in await desk.said(f"/failures/{cause}", {"do": "try", "upto": "2", "why": "Fixed."})
