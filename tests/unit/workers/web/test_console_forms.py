@@ -11,7 +11,8 @@ import pytest
 from messages.answer import Answer
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
+from tests.helpers.site_at_night import at_night
 from tests.unit.workers.cli.filled_store import message
 from tests.unit.workers.web.console_desk import BUG, Desk, desk, fail
 from workers.web.console import failures
@@ -67,3 +68,12 @@ async def test_a_trial_replay_tells_a_partial_success_from_a_full_one(desk: Desk
     cause = await fail(desk.site.store, 2)
     await desk.sign_in()
     assert text in await desk.said(f"/failures/{cause}", {"do": "try", "upto": "2", "why": "Fixed."})
+
+
+async def test_a_filter_without_matches_does_not_hide_other_outgoing_messages(desk: Desk) -> None:
+    await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
+    await change(desk.site.store, "UPDATE outbox SET state = 'sent' WHERE name <> 'account.password_reset'")
+    await desk.sign_in()
+    page = (await desk.browser.get("/outgoing?name=submission.status_report&state=refused")).text
+    assert "No outgoing messages need your decision" not in page
+    assert "Show all" in page
