@@ -24,11 +24,10 @@ from handlers.accounts.validity import find_blocking_credentials
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import lock_account
+from handlers.rights.users import is_address_reused, lock_account
 from messages.account import AccountDeactivated, AccountReinstated, AccountRevoked, AccountSuspended
 from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
-from store.registration import registrations
 
 M = TypeVar("M", AccountSuspended, AccountRevoked, AccountDeactivated, AccountReinstated)
 Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivated)
@@ -65,8 +64,7 @@ async def revoke_account(context: HandlerContext[AccountRevoked]) -> Done:
     """Revoke the access of an account (rule 20)."""
     account, state = await _load_for_decision(context, "revoked")
     await _remove_access(context, account, state)
-    # The address of a deactivated account may be another person's by now (rule 2).
-    if account.is_open or not await registrations.address_in_use(context.tx, account.email):
+    if not await is_address_reused(context.tx, account):
         context.notify(
             "account.revoked", account.email, {"name": account.name, "reason": _describe_reason(context.message)}
         )
@@ -158,7 +156,7 @@ async def _check_may_reinstate(context: Context, account: Account) -> None:
 
 async def _check_identity_still_free(context: Context, account: Account) -> None:
     """Refuse to reopen a closed account whose email address, NPI or DEA number someone else has by now."""
-    if await registrations.address_in_use(context.tx, account.email):
+    if await is_address_reused(context.tx, account):
         raise Refuse(
             "address_in_use",
             "This account's email address is already used by a pending registration or an active account (rule 2).",

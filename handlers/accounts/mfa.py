@@ -18,7 +18,7 @@ from handlers.accounts.suspensions import record_account_change
 from handlers.context import AnyContext, Context, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
-from handlers.rights.users import lock_account
+from handlers.rights.users import is_address_reused, lock_account
 from handlers.secrets import SealBroken, Vault, one_time_codes
 from handlers.secrets.one_time_codes import RECOVERY_CODES, recovery_hash, without_separators
 from handlers.sweeps import change
@@ -151,8 +151,6 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
         )
     await factors.remove(context.tx, account.account_id)
     await sessions.end_all_for_holder(context.tx, account.account_id)
-    # This deletes the failed logins, which ends any lockout.
-    await logins.clear(context.tx, account.email)
     await record_account_change(
         context,
         account.account_id,
@@ -161,8 +159,10 @@ async def remove_factor(context: HandlerContext[AccountFactorRemoved]) -> Done:
         actor=message.administrator,
         reason=message.reason,
     )
-    template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
-    context.notify("account.factor_removed", account.email, template_vars)
+    if not await is_address_reused(context.tx, account):  # Otherwise the lockout and the mailbox are the next user's.
+        await logins.clear(context.tx, account.email)
+        template_vars = {"name": account.name, "changed_on": context.today.isoformat()}
+        context.notify("account.factor_removed", account.email, template_vars)
     return DONE
 
 

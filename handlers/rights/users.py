@@ -195,6 +195,11 @@ async def check_address_free(tx: Transaction, address: str, *, field: str) -> No
         raise Refuse("address_in_use", text, field=field)
 
 
+async def is_address_reused(tx: Transaction, account: Account) -> bool:
+    """Return whether an account is closed, and a pending registration or an open account has its address now (rule 2)."""
+    return not account.is_open and await registrations.address_in_use(tx, account.email)
+
+
 async def is_barred(context: Context, address: str) -> bool:
     """Return whether the account of an email address is suspended or revoked, or is deactivated but still under a ban.
 

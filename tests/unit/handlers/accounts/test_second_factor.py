@@ -8,7 +8,7 @@ import pytest
 from handlers.outcomes import DONE, Done
 from handlers.secrets import Vault, new_private_key
 from handlers.secrets.one_time_codes import find_time_step, generate_code
-from messages.account import AccountFactorRemoved, AccountLoginSucceeded
+from messages.account import AccountDeactivated, AccountFactorRemoved, AccountLoginSucceeded
 from messages.session import SessionCodeEntered, session_hash
 from store.accounts import factors
 from tests.helpers.account_life import ROBIN, open_as, reset, suspension
@@ -152,6 +152,22 @@ async def test_only_another_administrator_removes_it(enrolled):
     assert await who(bench) is None
     assert (await bench.send(removal)).code == "no_factor"
     assert (await sign_in(bench)).result["user"]["factor"] == "needed"
+
+
+@pytest.mark.parametrize("has_successor", [False, True])
+async def test_removing_it_from_a_closed_account_leaves_the_next_user_of_the_address_alone(enrolled, has_successor):
+    bench = enrolled
+    await bench.send(AccountDeactivated(account_id="REG-1", administrator="a@example.org", ground="other"))
+    if has_successor:
+        await bench.open_account("REG-2", email=ROBIN)
+    for _ in range(bench.programme.policy.login_failures_max):
+        await sign_in(bench, password="No-Horse")
+
+    assert await bench.send(AccountFactorRemoved(account_id="REG-1", administrator="a@example.org")) == DONE
+
+    assert bench.sent == ([] if has_successor else [("account.factor_removed", ROBIN)])
+    assert await bench.store.read(lambda tx: factors.get(tx, "REG-1")) is None
+    assert (await sign_in(bench)).code == ("locked" if has_successor else "not_active")
 
 
 async def test_the_seed_moves_to_a_new_key(bench):
