@@ -182,12 +182,12 @@ async def confirm_new_address(context: HandlerContext[AccountEmailChangeConfirme
         raise _LINK_NOT_VALID
     if link is None:
         return await _confirm_started_change(context)
-    await _lift_bounce_suppression(context, link)
     account = await accounts.get_for_update(context.tx, link.account_id)
     assert account is not None  # accounts are never deleted
     await _check_new_address(context.tx, account, link.new_email)
     if account.state != "active":  # It may be suspended because someone has taken it over, and requested this link.
         raise Refuse("account_not_active", "The email address of a suspended account cannot be changed (rule 20).")
+    await _lift_bounce_suppression(context, link)
     await change_account_address(context, account, link)
     await record_account_change(context, account.account_id, change_type="email", ground="reported", actor="user")
     return Done({"account_id": account.account_id})

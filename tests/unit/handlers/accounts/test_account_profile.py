@@ -16,6 +16,8 @@ from messages.account import (
     AccountProfileChanged,
     AccountSuspended,
 )
+from store.messaging import bounces
+from store.messaging.bounces import Bounce
 from tests.helpers.account_life import ELIGIBILITY, ROBIN, account, listed, log_in, secret_link, suspension
 from tests.unit.handlers.bench import NOW, HandlerBench
 
@@ -159,3 +161,15 @@ async def test_rule_20_a_suspension_stops_a_requested_change_of_address(bench: H
     await bench.send(AccountSuspended(account_id="REG-1", administrator="a@example.org", ground="other"))
     assert (await _confirm(bench, link)).code == "account_not_active"
     assert (await account(bench)).email == ROBIN
+
+
+async def test_rule_2_a_confirmation_is_rejected_and_does_not_fail_if_the_address_once_bounced(
+    bench: HandlerBench,
+) -> None:
+    await bench.open_account()
+    bounce = Bounce(NEW, "permanent", NOW - timedelta(days=30), seq=1, status="5.1.1")
+    await bench.store.write(lambda tx: bounces.suppress(tx, bounce))
+    await _request(bench)
+    link = secret_link(bench)
+    await bench.register("REG-2", email=NEW)
+    assert _code(await _confirm(bench, link)) == "address_in_use"
