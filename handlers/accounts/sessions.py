@@ -90,8 +90,7 @@ async def check_session(context: HandlerContext[SessionChecked]) -> Done:
         session = replace(session, seen_at=context.now)
     user = await describe_session_user(context, session, seconds_left(context, session))
     if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
-        # ``save`` returns False if the session has just ended. A handler that has attempted a write may refuse only with
-        # ``is_kept``, which says that its writes are to be committed.
+        # ``save`` returns False if the session has just ended.
         raise replace(SESSION_OVER, is_kept=True)
     return Done(user.as_json())
 
