@@ -25,7 +25,7 @@ _REPORT_SUFFIX: Final = ".report.txt"
 _DIGEST_PREFIX: Final = "SHA-256 of the file: "
 _LAST_LINE: Final = re.compile(rb"%b([0-9a-f]{64})\s*\Z" % _DIGEST_PREFIX.encode())
 _LAST_LINE_BYTES: Final = 128
-_REFUSED_STATUS: Final = re.compile(rb":\s+(refused|partly\s+accepted)\.")
+_NOT_ACCEPTED: Final = re.compile(rb":\s+(refused|failed|partly\s+accepted)\.")
 _FIRST_LINE_BYTES: Final = 300
 """Enough for the longest file name and the status."""
 _MARKER: Final = ".pmp-sent"
@@ -176,8 +176,9 @@ def _is_reported(version: FileVersion) -> bool:
     report_stat = report.stat()
     file_stat = version.file.stat()
     with report.open("rb") as opened:
-        if file_stat.st_ctime_ns > report_stat.st_ctime_ns and _REFUSED_STATUS.search(opened.read(_FIRST_LINE_BYTES)):
-            return False  # A refused file was put here again. Its pharmacy may have been registered since.
+        if file_stat.st_ctime_ns > report_stat.st_ctime_ns and _NOT_ACCEPTED.search(opened.read(_FIRST_LINE_BYTES)):
+            # The file was put here again, perhaps because its pharmacy was registered, or its dead letter was discarded.
+            return False
         opened.seek(max(0, report_stat.st_size - _LAST_LINE_BYTES))
         digest_match = _LAST_LINE.search(opened.read())
     if digest_match:

@@ -104,7 +104,7 @@ class Answering:
         return Answer(message_id=message_id, kind=kind, status=self.status)
 
 
-@pytest.mark.parametrize("status", ["refused", "partly_accepted"])
+@pytest.mark.parametrize("status", ["refused", "partly_accepted", "failed"])
 @pytest.mark.parametrize("how", ["delete the report", "write the file again", "delete both"])
 async def test_a_file_that_was_not_taken_is_sent_again_as_one_new_message(tmp_path, status, how):
     file, report, publisher = tmp_path / "a.dat", tmp_path / "a.dat.report.txt", Answering(tmp_path)
