@@ -75,7 +75,9 @@ def check_writable(file: Path, *, must_be_new: bool = False) -> None:
         _probe_new_file(file)
     elif must_be_new:
         raise _FileError(f"{file} already exists, and this command does not overwrite files. Choose another file name.")
-    elif not _is_pipe(file):  # Closing a pipe would tell its reader that the output has ended.
+    elif not os.path.exists(file):  # noqa: PTH110 - unlike ``Path.exists``, it never raises an error
+        _probe_new_file(Path(os.path.realpath(file)))  # Opening a dangling link would create its target.
+    elif not file.is_fifo():  # Closing a pipe would tell its reader that the output has ended.
         _probe_existing_file(file)
 
 
@@ -89,10 +91,6 @@ def _probe_existing_file(file: Path) -> None:
     """Write zero bytes, which changes nothing, but fails on a device such as /dev/full."""
     with open_for_writing(file, "a") as probe:
         os.write(probe.fileno(), b"")
-
-
-def _is_pipe(file: Path) -> bool:
-    return os.path.exists(file) and file.is_fifo()  # noqa: PTH110 - unlike ``Path.exists``, it never raises an error
 
 
 def check_readable(files: Iterable[Path]) -> None:

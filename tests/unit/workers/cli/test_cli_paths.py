@@ -132,3 +132,9 @@ def test_trying_an_output_changes_nothing(tmp_path):
     for name in ("old", "pipe", "new"):
         check_writable(tmp_path / name)
     assert ({file.name for file in tmp_path.iterdir()}, (tmp_path / "old").read_text()) == ({"old", "pipe"}, "old")
+
+
+def test_trying_a_link_does_not_create_its_target(tmp_path):
+    (tmp_path / "link").symlink_to("target")
+    check_writable(tmp_path / "link")
+    assert [file.name for file in tmp_path.iterdir()] == ["link"]
