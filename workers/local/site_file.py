@@ -35,7 +35,10 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
 
     With ``is_portal``, the command connects to RabbitMQ as the portal's own user.
     """
-    variables = _read_variables(local / SITE_FILE)
+    try:
+        variables = _read_variables(local / SITE_FILE)
+    except PermissionError:  # The folder is another user's, as when `sudo pmp` runs in a home folder.
+        return settings
     if _uses_site_broker(settings, variables):
         settings = _with_site_broker(settings, variables)
         if "PORTAL_KINDS" in variables:

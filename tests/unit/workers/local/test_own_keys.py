@@ -117,3 +117,15 @@ def test_a_shell_with_the_sites_url_gets_its_permissions(tmp_path, url, is_this_
     (tmp_path / "env").write_text("PMP_AMQP_URL=amqp://own:pw@127.0.0.1:1/\nRABBITMQ_USER=own\n")
     settings = with_running_site_settings(load_settings(amqp_url=url), tmp_path)
     assert ("own" in settings.publishers) == is_this_site
+
+
+def test_a_command_ignores_the_closed_local_folder_of_another_user(monkeypatch):
+    """`sudo pmp status` runs as the user pmp, often in a home folder, where other programs have made a private .local."""
+
+    def is_file(path):  # Root may open every folder.
+        raise PermissionError(13, "Permission denied", str(path))
+
+    settings = load_settings(amqp_url="amqp://127.0.0.1/")
+    with monkeypatch.context() as patch:
+        patch.setattr(Path, "is_file", is_file)
+        assert with_running_site_settings(settings) == settings
