@@ -51,7 +51,8 @@ async function main(requester, last_name, first_name, date_of_birth) {
   for (const caution of cautions) console.log(`Caution: ${caution.text}`); // Always show warnings about incomplete data.
   for (const fill of fills) {
     const prescriber = prescribers.find((one) => one.no === fill.prescriber);
-    console.log(`${fill.filled_on}  ${fill.drug} ${fill.strength}, ${fill.days_supply} days, ${prescriber.name}`);
+    const supply = fill.days_supply ? `${fill.days_supply} days` : "days' supply unknown"; // 0 means unknown.
+    console.log(`${fill.filled_on}  ${fill.drug} ${fill.strength}, ${supply}, ${prescriber.name}`);
   }
 }
 

@@ -54,5 +54,6 @@ foreach ($opened['report']['cautions'] ?? [] as $caution) { // Always show warni
     echo "Caution: {$caution['text']}\n";
 }
 foreach ($opened['report']['fills'] ?? [] as $fill) {
-    echo "{$fill['filled_on']}  {$fill['ndc']}  {$fill['quantity']} for {$fill['days_supply']} days\n";
+    $days = $fill['days_supply'] ?: 'an unknown number of'; // 0 means unknown.
+    echo "{$fill['filled_on']}  {$fill['ndc']}  {$fill['quantity']} for $days days\n";
 }
