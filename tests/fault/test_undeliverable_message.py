@@ -77,7 +77,9 @@ async def test_its_neighbors_are_processed_and_the_runbook_removes_only_it(
     monkeypatch.setattr(queue_consumer, "_CAREFUL_SECONDS", 2)
     async with asyncio.timeout(90), asyncio.TaskGroup() as tasks:
         reading = tasks.create_task(tickets.run())
-        await until(lambda: site.counted.tickets() == names and not tickets._carefulness.is_on, "batches are taken again")
+        await until(
+            lambda: site.counted.tickets() == names and not tickets._carefulness.is_on, "batches are taken again"
+        )
         assert tickets.deliveries.cause == ""
         await publish_tickets(site, ["t26"])
         await until(lambda: "t26" in site.counted.tickets(), "the new subscription works")
