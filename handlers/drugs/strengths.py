@@ -7,10 +7,12 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
+from handlers.drugs.amounts import format_strength
 from handlers.drugs.derived_fields import complete_drug
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import load_mme_factors, parse_ingredient_strengths
 from handlers.drugs.ndc_codes import normalize_package_or_product_code
+from handlers.drugs.substances import find_substances
 from messages.errors import FieldFault, Invalid
 from messages.files.tables import Layout, Row, Table
 from messages.values.identifiers import NDC_DIGITS
@@ -83,7 +85,19 @@ def _merge_compositions(old: Composition, new: Composition) -> Composition:
     # The table gives a bare number of milligrams. For a liquid, that is the amount in one milliliter.
     if infer_quantity_unit(old.form) == "mL" and strength.endswith("mg"):
         strength += "/mL"
-    return Composition(new.ingredient, strength, old.form)
+    return _keep_sedative_mixture(old, Composition(new.ingredient, strength, old.form))
+
+
+def _keep_sedative_mixture(old: Composition, new: Composition) -> Composition:
+    """Change only the opioid's strength in a mixture such as codeine with butalbital, so that it still counts as a sedative."""
+    strengths = parse_ingredient_strengths(old.ingredient, old.strength)
+    has_sedative = any(substance.is_sedative for name in strengths for substance in find_substances(name))
+    new_strengths = parse_ingredient_strengths(new.ingredient, new.strength)
+    if not (has_sedative and new_strengths and new.ingredient in strengths):
+        return new
+    strengths |= new_strengths
+    strength_text = format_strength([(strength.value, strength.measure) for strength in strengths.values()])
+    return Composition("/".join(strengths), strength_text, old.form)
 
 
 def _has_same_amount(old: Composition, new: Composition) -> bool:

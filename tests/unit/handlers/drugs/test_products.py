@@ -260,6 +260,13 @@ def test_a_loaded_strength_keeps_the_label_only_if_the_amount_is_the_same(ingred
     assert changed.composition.strength == expected
 
 
+def test_a_loaded_strength_keeps_the_sedative_of_a_mixture():
+    listed = complete_drug(entry("codeine/butalbital/aspirin/caffeine", "50/50/325/40 mg", "capsule", "III"))
+    (changed,), _ = apply_strengths({listed.ndc: listed}, {listed.ndc: Composition("codeine", "30 mg")})
+    assert changed.composition == Composition("codeine/butalbital/aspirin/caffeine", "30/50/325/40 mg", "capsule")
+    assert (changed.is_sedative, changed.schedule, daily_dose(changed, "60", "01", 30).mme) == (True, "III", 9)
+
+
 def test_damaged_cells_never_make_a_scheduled_product_harmless():
     chance = random.Random(1308)
     scheduled = [ndc for ndc, row in ROWS.items() if row["DEASCHEDULE"]]
