@@ -17,7 +17,7 @@ from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers, ImportLicenses, ImportReviews
 from messages.message import Email, PrescriberDea
 from messages.sheets._weekdays import parse_weekdays
-from messages.sheets.cells import LOST_ZEROS, parse_identifier, parse_text
+from messages.sheets.cells import LOST_ZEROS, parse_identifier
 from messages.sheets.sheet import Sheet
 from messages.values.identifiers import NCPDP_LENGTH, is_digits
 from messages.values.patient_codes import UNKNOWN_SPECIES, sex_code, species_code
@@ -25,6 +25,7 @@ from messages.values.typed import normalize_identifier
 
 _EMAIL: Final[TypeAdapter[str]] = TypeAdapter(Email)
 _DEA: Final[TypeAdapter[str]] = TypeAdapter(PrescriberDea)
+_ACCOUNT_NUMBERS: Final = ("csp_number", "license_number", "npi", "badge_number", "institution_dea_suffix")
 _BETWEEN_ADDRESSES: Final = re.compile(r"[;,/|<>\s]+")
 _BETWEEN_DEA_NUMBERS: Final = re.compile(
     r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6}|[A-Z][0-8][ -]?[0-9]{7})", re.IGNORECASE
@@ -34,16 +35,18 @@ _BETWEEN_DEA_NUMBERS: Final = re.compile(
 
 def parse_ncpdp(text: str) -> str:
     """Return a pharmacy's NCPDP number, unless it has lost its leading zeros. Connecticut's begin with 07."""
-    if is_digits(parse_text(text)) and len(text) < NCPDP_LENGTH:
+    number = parse_identifier(text)
+    if is_digits(number) and len(number) < NCPDP_LENGTH:
         raise ValueError(LOST_ZEROS)
-    return text
+    return number
 
 
 def parse_zip_code(text: str) -> str:
     """Return a ZIP code, unless it has lost its leading zeros. New England's begin with 0."""
-    if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", parse_text(text)):
+    zip_code = parse_identifier(text)
+    if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", zip_code):
         raise ValueError(LOST_ZEROS)
-    return text
+    return zip_code
 
 
 def parse_gender(text: str) -> str:
@@ -112,7 +115,7 @@ LICENSES: Final = Sheet(
 ACCOUNTS: Final = Sheet(
     name="accounts",
     batch=ImportAccounts,
-    readers={"ncpdp": parse_ncpdp} | dict.fromkeys(("csp_number", "license_number", "npi"), parse_identifier),
+    readers={"ncpdp": parse_ncpdp} | dict.fromkeys(_ACCOUNT_NUMBERS, parse_identifier),
     first=("account_id", "email", "role", "state", "approved_on"),
     split=_split_dea_numbers,
 )

@@ -6,9 +6,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from messages.errors import Invalid
-from messages.sheets.cells import DateParser, parse_boolean
+from messages.sheets.cells import LOST_ZEROS, DateParser, parse_boolean
 from messages.sheets.column_map import parse_column_map
-from messages.sheets.tables import ACCOUNTS
+from messages.sheets.tables import ACCOUNTS, DISPENSERS, REVIEWS
 from messages.values.amounts import normalize_amount
 
 
@@ -56,6 +56,27 @@ def test_a_birth_is_never_in_the_future_and_an_expiry_may_be():
     assert [oracle.parse_date(text).year for text in ("28-FEB-31", "04-MAR-98")] == [2031, 1998]
     with pytest.raises(ValueError, match="no end"):
         oracle.parse_date("31-DEC-99")
+
+
+@pytest.mark.parametrize(
+    ("sheet", "column", "number"),
+    [
+        (DISPENSERS, "ncpdp", "1234563"),
+        (ACCOUNTS, "institution_dea_suffix", "123"),
+        (ACCOUNTS, "badge_number", "12"),
+        (REVIEWS, "patient.zip", "10001"),
+    ],
+)
+def test_an_identifier_from_a_column_of_decimals(sheet, column, number):
+    assert sheet.readers[column](f"{number}.0") == number
+
+
+@pytest.mark.parametrize(
+    ("sheet", "column", "text"), [(DISPENSERS, "ncpdp", "712349.0"), (REVIEWS, "patient.zip", "6103.0")]
+)
+def test_a_decimal_does_not_hide_lost_zeros(sheet, column, text):
+    with pytest.raises(ValueError, match=LOST_ZEROS):
+        sheet.readers[column](text)
 
 
 def test_the_truth_values_of_postgresql():
