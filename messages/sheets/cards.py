@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Callable
 from dataclasses import dataclass
-from datetime import date, timedelta
+from datetime import UTC, date, timedelta, tzinfo
 from io import BytesIO
 from itertools import product
 from typing import Final, TypeVar
@@ -50,13 +50,15 @@ class CardFile:
     left_out: tuple[str, ...]
 
 
-def read_cards(content: bytes, *, today: date) -> CardFile:
+def read_cards(content: bytes, *, today: date, zone: tzinfo = UTC) -> CardFile:
     """Return the cards of a file. A card whose status says that it has ended expires yesterday at the latest.
+
+    A timestamp with a UTC offset stands for its day in ``zone``.
 
     Raises:
         Invalid, Malformed: any part of the file cannot be read. The text names line, column and cause, and no value.
     """
-    calendar, errors = DateParser(today=today), list[Invalid]()
+    calendar, errors = DateParser(zone=zone, today=today), list[Invalid]()
     cards_by_number: dict[str, tuple[int, Card]] = {}
     with open_table(BytesIO(content), _LAYOUTS, _LIMITS) as opened:
         layout = opened.table.layout

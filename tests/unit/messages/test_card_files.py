@@ -1,6 +1,7 @@
 """The registry's list of cards is read as people save it, and a damaged file gives no cards (rule 101)."""
 
 from datetime import date
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -29,6 +30,12 @@ def read(content):
 )
 def test_usual_forms_give_the_same_card(content):
     assert read(content) == [("MM-7001", "1980-01-31", "2027-06-30")]
+
+
+def test_a_timestamp_gives_the_day_in_the_time_zone_of_the_program():
+    content = f"{HEADER}MM-7001,1980-01-31,2027-06-30T23:59:59-04:00\n".encode()
+    (card,) = read_cards(content, today=TODAY, zone=ZoneInfo("America/New_York")).cards
+    assert card.valid_until == date(2027, 6, 30)
 
 
 def test_a_revoked_card_ends_whatever_its_date_says():

@@ -96,7 +96,9 @@ async def _load_card_file(context: RequestContext, form: Form) -> str | None:
     """Send the cards of the posted file in batches, and return a confirmation. If that fails, show why and return None."""
     upload = form.values["file"]
     try:
-        card_file = await asyncio.to_thread(read_cards, upload.content, today=context.today)
+        card_file = await asyncio.to_thread(
+            read_cards, upload.content, today=context.today, zone=context.site.settings.zone
+        )
     except (Invalid, Malformed) as error:
         form.fail(f"No cards were imported. {error.text[0].upper()}{error.text[1:]}", "file")
         return None
