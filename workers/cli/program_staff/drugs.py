@@ -295,8 +295,8 @@ async def strengths(
 ) -> None:
     """Set the strengths of opioids in the drug table. If the file contains an error, nothing is changed.
 
-    Strengths are in milligrams, or in micrograms per hour for fentanyl_patch. An NDC without its last 2 digits applies
-    to all packages of the product.
+    Strengths are in milligrams (per mL for a liquid), or in micrograms per hour for a patch. An NDC without its last 2
+    digits applies to all packages of the product.
 
     Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
     The FDA's directory already includes strengths.
