@@ -31,9 +31,12 @@ _WARNING_BY_VERDICT: Final = {
 }
 
 
-def describe_effect(row: CredentialStatus, effect: Effect, today: date) -> RowWarning:
-    """Describe what an accepted row does to its account."""
+def describe_effect(row: CredentialStatus, effect: Effect, today: date, *, has_other_suspension: bool) -> RowWarning:
+    """Describe what an accepted row does to its account. ``has_other_suspension`` means one that no license list can end."""
     has_expired = row.status == "active" and row.lapses_on <= today
+    is_valid = row.status in ACTIVE_STATUSES and not has_expired
+    if is_valid and has_other_suspension:
+        return RowWarning("status", "is active, but the account with this number remains suspended for another reason")
     column, finding = ("expires_on", "has passed") if has_expired else ("status", f"is {row.status}")
     match effect:
         case "unconfirmed":

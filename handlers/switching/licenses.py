@@ -15,7 +15,7 @@ from typing import Final
 
 from handlers.accounts import holds
 from handlers.accounts.precedence import Report, store_reports
-from handlers.accounts.suspensions import update_credential_suspensions
+from handlers.accounts.suspensions import CREDENTIAL_CAUSES, update_credential_suspensions
 from handlers.accounts.validity import build_listed_status
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Done, Outcome
@@ -25,7 +25,7 @@ from handlers.switching.accounts import apply_silently
 from handlers.switching.tally import Tally
 from messages.import_ import FinishedLicenses, ImportedLicense, ImportLicenses, ImportLicensesFinished
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
-from store.accounts import license_holds, license_lists
+from store.accounts import license_holds, license_lists, suspensions
 from store.accounts.credentials import CredentialStatus, match_key
 from store.accounts.license_holds import Hold
 
@@ -50,10 +50,23 @@ async def _import_batch(context: HandlerContext[ImportLicenses]) -> Done:
         for dropped_cell in map(build_dropped_cell_warning, list_dropped_cells(row)):
             tally.warn(position, dropped_cell.field, dropped_cell.text)
         if report.is_accepted and (effect := effect_by_key.get(report.status.key)):
-            tally.warn(position, *describe_effect(report.status, effect, context.today))
+            has_other_suspension = await _has_other_suspension(context, report.status.key)
+            description = describe_effect(
+                report.status, effect, context.today, has_other_suspension=has_other_suspension
+            )
+            tally.warn(position, *description)
         elif warning := describe_rejection(report):
             tally.warn(position, *warning)
     return tally.done(context)
+
+
+async def _has_other_suspension(context: AnyContext, key: str) -> bool:
+    """Return whether an account with this CSP number is suspended by an administrator, or for another credential."""
+    for account_id in await license_holds.list_open_accounts(context.tx, key):
+        causes = await suspensions.list_causes(context.tx, account_id)
+        if any(cause != CREDENTIAL_CAUSES["csp"] for cause in causes):
+            return True
+    return False
 
 
 def _count_verdicts(reports: Sequence[Report]) -> Tally:

@@ -10,7 +10,7 @@ import pytest
 from handlers.program.roles import load_roles
 from handlers.switching.exports import TABLES
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
-from messages.import_ import ImportInvitations, ImportLicenses
+from messages.import_ import ImportInvitations, ImportLicenses, ImportLicensesFinished
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES
 from store.accounts import credentials, numbers
@@ -111,6 +111,18 @@ async def test_licenses_that_come_second_name_the_rows_that_change_an_account(sw
     }
     assert await switch.states() == {"GONE": "suspended", "LATE": "suspended", "FINE": "active", "HELD": "active"}
     assert set(await switch.imports(ACCOUNTS, account("FINE"), account("GONE"))) == {(1, "state")}
+
+
+@pytest.mark.parametrize("earlier_status", ["lapsed", "revoked"])
+async def test_a_renewal_is_not_called_a_reinstatement_if_another_suspension_remains(switch, earlier_status):
+    await switch.imports(ACCOUNTS, account("BARRED", state="suspended"), account("FREE"))
+    keys = ("BARRED", "FREE")
+    await switch.imports(LICENSES, *(holder(number, earlier_status, as_of="2020-12-01") for number in keys))
+    renewals = switch.read(LICENSES, [holder(number, as_of="2020-12-02") for number in keys]).message
+    result = (await switch.office.send(renewals.model_copy(update={"has_more": True}))).result
+    await switch.office.send(ImportLicensesFinished())
+    assert await switch.states() == {"BARRED": "suspended", "FREE": "active"}
+    assert ["reinstate" in warning["text"] for warning in result["warnings"]] == [False, True]
 
 
 async def test_only_an_open_account_that_needs_a_license_is_unmatched(switch, tmp_path):
