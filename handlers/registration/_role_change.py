@@ -60,6 +60,14 @@ async def change_role(context: _DecisionContext, account: Account, request: Chan
     return [f"Previous role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
 
 
+def claims_institution_number(requested_form: Applicant, current_form: Applicant) -> bool:
+    """Return whether the institution's DEA number would become the user's own, together with all its prescribers' fills."""
+    number = requested_form.dea_number
+    if not number or is_same_number("dea", number, current_form.dea_number):
+        return False
+    return is_same_number("dea", number, current_form.institution_dea_number)
+
+
 async def add_requested_dea_number(context: _DecisionContext, request: ChangeRequest, number: str) -> None:
     """Add a DEA number. It replaces the main one only if that has lapsed and is older than the request (rule 21)."""
     await add_dea_number(context.tx, request.account_id, number, field="dea_number")

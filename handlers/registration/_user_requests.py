@@ -14,6 +14,7 @@ from handlers.accounts.withdrawn_requests import withdraw_request
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.roles import Role
+from handlers.registration._role_change import claims_institution_number
 from handlers.registration.amending import load_approved_registration, validate_form_values
 from handlers.registration.applicant import check_named_supervisors, require_role
 from handlers.registration.change_requests import load_open_request, notify_missing_requirements
@@ -41,6 +42,7 @@ async def request_role(context: HandlerContext[AccountRoleRequested]) -> Done:
     registration = await load_approved_registration(context, account)
     _check_same_person(message.applicant, registration.applicant)
     form = await validate_form(context, message.applicant, role, own_id=account.account_id)
+    _check_own_dea_number(form, registration.applicant)
     supervisors = await _resolve_supervisors(context, account, role, current_role)
     request = ChangeRequest(
         change_id=message.change_id,
@@ -104,6 +106,13 @@ def _check_same_person(form: Applicant, approved: Applicant) -> None:
             field=errors[0].field,
             faults=errors,
         )
+
+
+def _check_own_dea_number(form: Applicant, approved: Applicant) -> None:
+    if claims_institution_number(form, approved):
+        text = "belongs to your institution. Enter your own DEA number, or add the suffix that the institution assigned to you"
+        error = FieldFault(field="applicant.dea_number", code="not_valid", text=text)
+        raise Refuse("form_invalid", "The form contains invalid values (rule 3).", field=error.field, faults=(error,))
 
 
 @handles(AccountDeaNumberRequested)

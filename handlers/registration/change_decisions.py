@@ -20,8 +20,8 @@ from handlers.accounts.main_numbers import check_no_later_sanction
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.registration._role_change import add_requested_dea_number, change_role
-from handlers.registration.amending import recheck_credentials
+from handlers.registration._role_change import add_requested_dea_number, change_role, claims_institution_number
+from handlers.registration.amending import load_approved_registration, recheck_credentials
 from handlers.registration.change_requests import as_registration, list_request_requirements, load_open_request
 from handlers.registration.corrections import apply_correction, check_correction, would_undo_correction
 from handlers.registration.form import refuse_other_persons_numbers
@@ -32,6 +32,7 @@ from handlers.rights.second_administrator import are_independent
 from handlers.rights.users import has_full_access
 from messages.account import AccountChangeDecided
 from messages.credential import SANCTIONS
+from messages.registration import Applicant
 from store.accounts import change_requests, credentials, main_numbers, numbers, reset_links, suspensions
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
@@ -96,12 +97,23 @@ async def _check_requested_change(context: _DecisionContext, account: Account, r
             # In the form of a registration, the request's NPI and DEA numbers can be compared with other people's.
             registration = await as_registration(context, account, request)
             await refuse_other_persons_numbers(context, registration, are_confirmed=are_numbers_confirmed)
+            await _check_own_dea_number(context, account, registration.applicant)
         case "numbers":
             await _check_second_administrator(context, request)
             await check_correction(context, account, request, is_confirmed=are_numbers_confirmed)
         case "address":
             await _check_second_administrator(context, request)
             await check_address_set_by_administrator(context, account, request.value, context.message.administrator)
+
+
+async def _check_own_dea_number(context: _DecisionContext, account: Account, requested_form: Applicant) -> None:
+    approved = await load_approved_registration(context, account)
+    if claims_institution_number(requested_form, approved.applicant):
+        text = (
+            "The requested DEA number belongs to the user's institution. Please reject this request, and ask for one with "
+            "the user's own number or suffix (rule 3)."
+        )
+        raise Refuse("not_ready", text, field="change_id")
 
 
 async def _check_second_administrator(context: _DecisionContext, request: ChangeRequest) -> None:

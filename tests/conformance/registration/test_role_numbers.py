@@ -1,0 +1,43 @@
+"""A new role does not make a hospital's DEA number one person's (rules 3 and 125)."""
+
+from dataclasses import replace
+
+import pytest
+
+from store.accounts import change_requests, prescriber_numbers
+from tests.conformance.accounts.change_requests import approve, ask, correct, office
+from tests.helpers.people import PRESCRIBER, own_numbers
+
+__all__ = ["office"]
+
+HOSPITAL = "AH4444446"
+FORM = own_numbers("graduate") | {"csp_number": "CSP.1"}
+
+
+async def find_hospital_holders(office):
+    return await office.store.read(lambda tx: prescriber_numbers.find_dea_holders(tx, [HOSPITAL]))
+
+
+@pytest.mark.parametrize(("suffix", "code"), [(None, "form_invalid"), ("R12", None)])
+async def test_a_graduate_keeps_the_hospitals_number_only_with_a_suffix(office, suffix, code):
+    await correct(office, "resident", institution_dea_number=HOSPITAL, institution_dea_suffix="R12")
+    form = FORM | {"dea_number": HOSPITAL.lower(), "institution_dea_suffix": suffix}
+    reply = await ask(office, "resident", PRESCRIBER, **form)
+    await approve(office, "resident")
+    assert await find_hospital_holders(office) == {}
+    assert reply.code == code
+
+
+async def test_a_pending_request_for_the_hospitals_number_cannot_be_approved(office):
+    await correct(office, "resident", institution_dea_number=HOSPITAL)
+    await ask(office, "resident", PRESCRIBER, **FORM)
+    request = await office.store.read(lambda tx: change_requests.get(tx, "C-1"))
+    unchecked = replace(request, change_id="C-2", form=request.form.model_copy(update={"dea_number": HOSPITAL}))
+
+    async def store_as_earlier_release(tx):
+        await change_requests.end(tx, request, "replaced", now=office.now)
+        await change_requests.insert(tx, unchecked)
+
+    await office.store.write(store_as_earlier_release)
+    assert (await approve(office, "resident", "C-2")).code == "not_ready"
+    assert await find_hospital_holders(office) == {}
