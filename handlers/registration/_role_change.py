@@ -10,7 +10,7 @@ from dataclasses import replace
 from typing import Any
 
 from handlers.accounts.delegates import notify_delegate
-from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount
+from handlers.accounts.numbers import add_dea_number, flag_patients_for_recount, load_account_numbers
 from handlers.context import HandlerContext
 from handlers.program.roles import Role
 from handlers.registration.amending import (
@@ -25,6 +25,7 @@ from handlers.registration.supervisors import update_applicants
 from messages.account import AccountChangeDecided, AccountProfileChanged
 from messages.registration import Applicant
 from messages.values.role_titles import role_title
+from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, delegates
 from store.accounts.accounts import Account
 from store.accounts.change_requests import ChangeRequest
@@ -42,6 +43,7 @@ async def change_role(context: _DecisionContext, account: Account, request: Chan
     newer_data = await find_newer_data(context, request, current_form)
     requested_form = _replace_outdated_numbers(request.form, current_form, newer_data)
     merged_form = _merge_forms(requested_form, current_form)
+    added_numbers = await _describe_additional_dea_number(context, requested_form, merged_form)
 
     if requested_form.dea_number:
         await add_requested_dea_number(context, request, requested_form.dea_number)
@@ -57,7 +59,7 @@ async def change_role(context: _DecisionContext, account: Account, request: Chan
     context.publish("account.role_changed", {"account_id": account.account_id, "role": role.name})
 
     changed_values = describe_differences(current_form.model_dump(), merged_form.model_dump())
-    return [f"Previous role: {role_title(account.role)}", *changed_values, *newer_data.describe()]
+    return [f"Previous role: {role_title(account.role)}", *changed_values, *added_numbers, *newer_data.describe()]
 
 
 def claims_institution_number(requested_form: Applicant, current_form: Applicant) -> bool:
@@ -102,6 +104,17 @@ def _merge_forms(requested_form: Applicant, current_form: Applicant) -> Applican
     institution_form = current_form if requested_form.institution_dea_number is None else requested_form
     retained_values["institution_dea_suffix"] = institution_form.institution_dea_suffix
     return requested_form.model_copy(update=retained_values)
+
+
+async def _describe_additional_dea_number(
+    context: _DecisionContext, requested_form: Applicant, merged_form: Applicant
+) -> list[str]:
+    """Return a line for a DEA number that is new to the account, if the form keeps its earlier one and so does not show it."""
+    number = requested_form.dea_number
+    if not number or number == merged_form.dea_number:
+        return []
+    is_known = normalize_identifier(number) in await load_account_numbers(context.tx, context.message.account_id)
+    return [] if is_known else [f"Additional DEA number: {number}"]
 
 
 async def _update_profile(

@@ -1,4 +1,4 @@
-"""A new role does not make a hospital's DEA number one person's (rules 3 and 125)."""
+"""What becomes of the DEA number on a request for a new role (rules 3 and 125)."""
 
 from dataclasses import replace
 
@@ -6,6 +6,7 @@ import pytest
 
 from store.accounts import change_requests, prescriber_numbers
 from tests.conformance.accounts.change_requests import approve, ask, correct, office
+from tests.helpers.databases import rows
 from tests.helpers.people import PRESCRIBER, own_numbers
 
 __all__ = ["office"]
@@ -41,3 +42,11 @@ async def test_a_pending_request_for_the_hospitals_number_cannot_be_approved(off
     await office.store.write(store_as_earlier_release)
     assert (await approve(office, "resident", "C-2")).code == "not_ready"
     assert await find_hospital_holders(office) == {}
+
+
+async def test_the_history_names_a_dea_number_once_when_a_new_role_adds_it(office):
+    for change_id, role in (("C-1", "Dentist"), ("C-2", "Podiatrist")):
+        await ask(office, "physician", role, change_id, **FORM)
+        await approve(office, "physician", change_id)
+    history = await rows(office.store, "SELECT reason FROM account_history WHERE what = 'change_approved' ORDER BY no")
+    assert [FORM["dea_number"] in reason for (reason,) in history] == [True, False]
