@@ -6,16 +6,15 @@ A value's shape is its text with each digit replaced by 9 and each letter by A. 
 from __future__ import annotations
 
 import json
-import re
 from collections import Counter
 from collections.abc import Iterator
 from itertools import islice
 
+from messages.asap.table import VERSIONS, get_segment_fields
 from messages.asap.validation_errors import mask_with_length
 from messages.codec import safe_field_name
 from messages.files.documents import convert_json_to_utf8
 
-_SEGMENT = re.compile(r"[A-Z][A-Z0-9]{1,2}")
 _FIELDS_MAX = 200
 
 
@@ -74,5 +73,7 @@ def _count_segments(body: bytes) -> list[tuple[str, str]]:
     if not terminator:
         return [("body", f"{len(body)} bytes, an ASAP file whose segments cannot be separated")]
     names = [segment.strip().split(separator, 1)[0] for segment in text.split(terminator)]
-    counts = Counter(name if _SEGMENT.fullmatch(name) else "(unnamed)" for name in names if name)
+    # In a damaged file, any value can begin a segment, and a name such as LEE looks like a segment's ID.
+    known_names = {name for version in VERSIONS for name in get_segment_fields(version)}
+    counts = Counter(name if name in known_names else "(unnamed)" for name in names if name)
     return [(name, f"{number} segment{'s' if number > 1 else ''}") for name, number in counts.items()]
