@@ -74,7 +74,9 @@ def list_frames(error: BaseException) -> list[str]:
     return frames[-_FRAMES_MAX:]
 
 
-_OWN_SOURCE_FILE = re.compile(r"/((?:handlers|messages|store|notifier|workers)/.+\.py)$")
+# The path is matched from the root, because a folder above it may be named like a package, as in /srv/workers/pmp.
+_ROOT = __file__.rpartition("workers/infrastructure/")[0]
+_OWN_SOURCE_FILE = re.compile(rf"{re.escape(_ROOT)}((?:handlers|messages|store|notifier|workers)/.+\.py)")
 _ENGINES = "store/engines/"
 
 
@@ -87,7 +89,7 @@ def find_code_location(error: BaseException) -> str:
     locations = [
         f"{own_file[1]}:{line} {frame.f_code.co_name}"
         for frame, line in walk_tb(error.__traceback__)
-        if (own_file := _OWN_SOURCE_FILE.search(frame.f_code.co_filename))
+        if (own_file := _OWN_SOURCE_FILE.fullmatch(frame.f_code.co_filename))
     ]
     if locations and locations[-1].startswith(_ENGINES):
         in_handlers = [location for location in locations if location.startswith("handlers/")]
