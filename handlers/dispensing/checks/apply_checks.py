@@ -76,6 +76,8 @@ class CheckedSubmission:
     """The pharmacies for which nothing may be stored."""
     unmatched_counts: list[int]
     """For each pharmacy, how many of its revisions and voids matched no record."""
+    rejected_void_counts: list[int]
+    """For each pharmacy, how many of its voids matched no record, if the program counts that as an error (check R29)."""
     is_void_of_failed_file: bool
 
     def __init__(
@@ -96,6 +98,7 @@ class CheckedSubmission:
         self.errors = list(read.errors)
         self.rejected_lines = set()
         self.unmatched_counts = [0] * len(sources)
+        self.rejected_void_counts = [0] * len(sources)
         self.is_void_of_failed_file = False
         self.barred = self._check_pharmacies()
         self._drop_unauthorized_errors()
@@ -227,6 +230,7 @@ class CheckedSubmission:
         if finding is UNKNOWN_VOIDED:
             if _is_error(self._draft.add_fault(finding, pharmacy, content, line, of="void")):
                 self._draft.voids_in_error += 1
+                self.rejected_void_counts[pharmacy] += 1
             return
         fault = self._draft.add_fault(finding, pharmacy, content, line)
         if _is_error(fault):

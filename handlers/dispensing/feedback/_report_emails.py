@@ -48,7 +48,8 @@ class ReportEmails:
 
         file = _describe_file(context, self.file_name, full_report.transaction) | advice.variables_for(address)
         zero_reports = _list_zero_reports(self.submission, self.checked, indexes)
-        report = restrict_report(full_report, indexes, zero_reports=len(zero_reports))
+        rejected_voids = sum(self.checked.rejected_void_counts[index] for index in indexes)
+        report = restrict_report(full_report, indexes, zero_reports=len(zero_reports), rejected_voids=rejected_voids)
         if report.form == "failed":
             context.notify("submission.failed", address, file | _describe_faults(report))
         elif report.form == "zero_report" and report.status == "accepted":

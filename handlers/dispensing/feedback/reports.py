@@ -56,6 +56,8 @@ def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict
     zero_reports = sum(
         not pharmacy["total"] and _format_label(pharmacy) not in labels_with_errors for pharmacy in own_pharmacies
     )
+    # A file's zero reports share one period. An error in it names no pharmacy, but rejects them all.
+    zero_reports = min(zero_reports, result["zero_reports"] - result["zero_reports_in_error"])
     own_report = restrict_report(full_report, own_indexes, zero_reports=zero_reports)
     return own_report.as_json() | {"pharmacies": own_pharmacies}
 
@@ -75,6 +77,7 @@ def _read_report(result: Mapping[str, Any], form: Form) -> FileReport:
         # A stored ``message`` already includes its closing sentence, so ``ending`` is empty.
         faults=tuple(Fault(**fault, ending="") for fault in result["faults"]),
         faults_total=result["faults_total"],
+        zero_reports_in_error=result["zero_reports_in_error"],
     )
 
 

@@ -1,0 +1,77 @@
+"""The first lines of a status report are true for its recipient (rule 47)."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from datetime import timedelta
+
+from handlers.dispensing.feedback.reports import restrict_result
+from handlers.program.policy import Policy
+from notifier.render import Preview, build_preview
+from tests.helpers.asap_writer import Dispensing, write_transaction, write_void
+from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, faults, file, hand_in, register
+from tests.unit.handlers.bench import HandlerBench
+
+SECOND = PHARMACY | {"PHA01": "1245319599", "PHA02": "", "PHA03": "AS1234563"}
+THIRD = PHARMACY | {"PHA01": "1679576722", "PHA02": "", "PHA03": "BB5851197"}
+ZERO = Dispensing({"PAT07": "REPORT", "PAT08": "ZERO", "DSP05": "20260612"})
+
+
+async def register_chain(bench: HandlerBench) -> None:
+    """Register three pharmacies, of which the first two share a contact. The sender has no address of its own."""
+    bench.programme = replace(bench.programme, submitters={})
+    for pharmacy, contact in ((PHARMACY, "north"), (SECOND, "north"), (THIRD, "south")):
+        await register(
+            bench, dea=pharmacy["PHA03"], npi=pharmacy["PHA01"], ncpdp=None, contact_email=f"{contact}@example.org"
+        )
+
+
+def last_email_to(bench: HandlerBench, contact: str) -> Preview:
+    return build_preview([mail for mail in bench.written if mail.recipient == f"{contact}@example.org"][-1])
+
+
+async def test_a_rejected_zero_report_is_not_hidden_by_another_pharmacy_s_records(bench: HandlerBench) -> None:
+    await register_chain(bench)
+    blocks = [(PHARMACY, [dispensing("1")]), (SECOND, [ZERO]), (THIRD, [dispensing("2")])]
+    source = {"IS01": "1", "IS02": "CHAIN", "IS03": "#20260612#-#20260714#"}
+    report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks, source=source))
+    assert report["zero_reports_in_error"] == 1
+    north = last_email_to(bench, "north")
+    assert north.subject.startswith("Action needed: your zero report was rejected")
+    assert "Include only" not in north.text
+    assert last_email_to(bench, "south").subject.startswith("Your record was accepted")
+    for numbers, status in (
+        (["AB1234563", "AS1234563"], "partly_accepted"),
+        (["AS1234563"], "refused"),
+        (["BB5851197"], "accepted"),
+    ):
+        assert restrict_result(report, numbers)["status"] == status
+
+
+async def test_a_rejected_zero_report_is_not_hidden_by_the_same_pharmacy_s_records(bench: HandlerBench) -> None:
+    await register_chain(bench)
+    future_zero = Dispensing({**ZERO.values, "DSP05": "20260714"})
+    blocks = [(PHARMACY, [dispensing("1"), future_zero]), (THIRD, [dispensing("2")])]
+    await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    assert last_email_to(bench, "north").subject.startswith("Action needed: your zero report was rejected")
+    assert last_email_to(bench, "south").subject.startswith("Your record was accepted")
+
+
+async def test_a_rejected_void_counts_only_against_its_own_pharmacy(bench: HandlerBench) -> None:
+    await register_chain(bench)
+    bench.programme = replace(bench.programme, policy=Policy(check_severities={"R29": "error"}))
+    blocks = [(PHARMACY, [dispensing("1")]), (THIRD, [dispensing("2"), dispensing("3", "02")])]
+    await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    assert last_email_to(bench, "north").subject.startswith("Your record was accepted")
+    south = last_email_to(bench, "south")
+    assert south.subject.startswith("Action needed: 1 correction matched no record")
+    assert "1 of 2 records was rejected" in south.text
+
+
+async def test_a_complete_void_with_a_warning_about_its_header_is_not_called_partial(bench: HandlerBench) -> None:
+    await hand_in(bench, file("T1", dispensing("1")))
+    report = await hand_in(bench, write_void("4.2B", "T1", bench.now.astimezone(CREATED.tzinfo) + timedelta(hours=4)))
+    assert (report["voided"], [fault[:2] for fault in faults(report)]) == (1, [("F12", "warning")])
+    preview = build_preview(bench.written[-1])
+    for part in (preview.text, preview.html):
+        assert "As you requested, the records in file T1 have been voided." in " ".join(part.split())
