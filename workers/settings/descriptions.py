@@ -3,12 +3,12 @@
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from functools import reduce
 from pathlib import Path
 from typing import Any
-from urllib.parse import urlsplit, urlunsplit
 
 from pydantic import SecretStr
 from pydantic.fields import FieldInfo
@@ -110,13 +110,20 @@ def describe_database(settings: Settings) -> str:
 
 
 def mask_url(url: str) -> str:
-    """Return the address without its password and its query."""
-    parts = urlsplit(url)
-    if parts.netloc and "@" in parts.path:  # All that precedes it may be a login whose password has a slash.
-        parts = parts._replace(netloc="***", path="/***")
-    if parts.query:
-        parts = parts._replace(query="***")
-    if parts.password is not None:
-        user, _, host = parts.netloc.rpartition("@")
-        parts = parts._replace(netloc=f"{user.partition(':')[0]}:***@{host}")
-    return urlunsplit(parts)
+    """Return the address without its password, query and fragment, even if it is malformed."""
+    scheme, slashes, rest = url.partition("://")
+    if not slashes:
+        return _mask_query(_mask_password(url))
+    # A password with an unencoded "/", "?" or "#" ends the host early, so any part of such an address may be the password.
+    if re.search(r"[/?#].*@", rest, re.DOTALL):
+        return f"{scheme}://***/***"
+    return f"{scheme}://{_mask_password(_mask_query(rest))}"
+
+
+def _mask_query(address: str) -> str:
+    """Hide the query and the fragment. Both have a part of the password in ``?password=pa#ss``."""
+    return re.sub(r"([?#]).+", r"\1***", address, flags=re.DOTALL)
+
+
+def _mask_password(address: str) -> str:
+    return re.sub(r":.*@", ":***@", address, flags=re.DOTALL)

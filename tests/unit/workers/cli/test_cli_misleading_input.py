@@ -96,6 +96,23 @@ def test_a_path_that_may_be_part_of_a_password_is_hidden():
     assert mask_url("amqp://pmp:P@ss/word9@broker") == "amqp://***/***"
 
 
+@pytest.mark.parametrize(
+    ("url", "shown"),
+    [
+        ("amqp://user:pa#ss@host/", "amqp://***/***"),
+        ("amqp://user:pa?ss@host/", "amqp://***/***"),
+        ("amqp://user:12?a=ss@host/", "amqp://***/***"),
+        ("amqp://user:p[a@s:s@[::1]:5672/pmp", "amqp://user:***@[::1]:5672/pmp"),
+        ("postgresql://db/pmp?password=pa#ss", "postgresql://db/pmp?***"),
+        ("postgresql://db/pmp?password=pa@ss", "postgresql://***/***"),
+        ("postgresql://user@db:5432/pmp", "postgresql://user@db:5432/pmp"),
+        ("user:pa#ss@host", "user:***@host"),
+    ],
+)
+def test_no_part_of_a_password_is_shown(url, shown):
+    assert mask_url(url) == shown
+
+
 @pytest.mark.parametrize("key_id", ["k-1", "K1", "k_1", "k" * 32, "k" * 33])
 def test_settings_and_messages_allow_the_same_key_ids(key_id):
     assert bool(SEALING_KEY_ID.fullmatch(key_id)) == bool(is_sealed(f"{key_id}.{'A' * 80}"))
