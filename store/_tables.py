@@ -1,25 +1,42 @@
 """Find the columns and the key of each table by reading the migrations.
 
 Statements that read a whole table list its columns, because ``SELECT *`` would fail in a running process when a newer release
-adds one.
+adds one. They are built before a database is open, so they cannot ask the database.
+
+This module understands only the SQL that migrations have needed so far, with keywords in capitals and unquoted names in
+lowercase. It rejects the rest, because a column that it overlooked would be missing from every copy of the table.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable, Sequence
-from typing import NamedTuple
+from collections.abc import Iterable, Iterator, Sequence
+from typing import Final, NamedTuple
 
 from store.fill_rows import FillKey
 
-_CREATE_TABLE = re.compile(r"CREATE TABLE (\w+) \((.*)", re.DOTALL)
-_PARENTHESES_AND_COMMENTS = re.compile(r"\([^()]*\)|--.*")  # A comma inside these does not begin a column.
-_COLUMN = re.compile(r"(?:^|,)\s*([a-z_]\w*) ")
-_PRIMARY_KEY = re.compile(r"PRIMARY KEY \((?P<columns>[^)]*)\)|\b(?P<column>[a-z_]\w*) [A-Z ]+ PRIMARY KEY(?! \()")
-_ALTER_TABLE = re.compile(r"ALTER TABLE (\w+)")
-_DROP_TABLE = re.compile(r"^DROP TABLE (\w+)", re.MULTILINE)
+_NAME: Final = r"[a-z_][a-z0-9_]*"
+_TEXT_OR_COMMENT: Final = re.compile(r"'[^']*'|--.*")
 
-_UNIQUE_INDEX_KEYS = {"dispensations": FillKey._fields}
+_LEAVES_TABLES_UNCHANGED: Final = re.compile(
+    r"\s*(INSERT|UPDATE|DELETE|WITH|ANALYZE|CREATE INDEX|CREATE UNIQUE INDEX|DROP INDEX)\b"
+)
+_CREATE_TABLE: Final = re.compile(rf"CREATE TABLE (?P<table>{_NAME}) \((?P<definitions>.*)\)( WITHOUT ROWID)?")
+_DROP_TABLE: Final = re.compile(rf"DROP TABLE (?P<table>{_NAME})")
+_RENAME_TABLE: Final = re.compile(rf"ALTER TABLE (?P<table>{_NAME}) RENAME TO (?P<new_name>{_NAME})")
+_ALTER_TABLE: Final = re.compile(rf"ALTER TABLE (?P<table>{_NAME}) (?P<actions>.*)")
+
+# The definitions in CREATE TABLE.
+_COLUMN: Final = re.compile(rf"(?P<column>{_NAME}) [A-Z].*")
+_PRIMARY_KEY: Final = re.compile(rf"PRIMARY KEY \((?P<columns>{_NAME}(, {_NAME})*)\)")
+_OTHER_CONSTRAINT: Final = re.compile(r"(UNIQUE|CHECK|FOREIGN KEY) \(.*")
+
+# The actions in ALTER TABLE.
+_ADD_COLUMN: Final = re.compile(rf"ADD COLUMN {_COLUMN.pattern}")
+_DROP_COLUMN: Final = re.compile(rf"DROP COLUMN (?P<column>{_NAME})")
+_STORAGE_OPTION: Final = re.compile(r"SET \(.*\)|REPLICA IDENTITY .*")
+
+_UNIQUE_INDEX_KEYS: Final = {"dispensations": FillKey._fields}
 """The tables that have a unique index instead of a primary key."""
 
 
@@ -31,26 +48,84 @@ class Table(NamedTuple):
 
 
 def parse_tables(migration_statements: Iterable[str]) -> dict[str, Table]:
-    """Return the tables that exist after these statements, by name."""
+    """Return the tables that exist after these statements, by name.
+
+    Raises:
+        ValueError: a statement is not understood, or names a table that does not exist.
+    """
     tables: dict[str, Table] = {}
     for sql in migration_statements:
-        if created := _CREATE_TABLE.match(sql):
-            name, definition = created.groups()
-            columns = _COLUMN.findall(_PARENTHESES_AND_COMMENTS.sub("", definition))
-            tables[name] = Table(columns, _UNIQUE_INDEX_KEYS.get(name) or _parse_primary_key(definition))
-        elif dropped := _DROP_TABLE.match(sql):
-            tables.pop(dropped[1], None)
-        elif (altered := _ALTER_TABLE.match(sql)) and altered[1] in tables:
-            tables[altered[1]] = _alter(tables[altered[1]], sql)
+        if _LEAVES_TABLES_UNCHANGED.match(sql):
+            continue
+        try:
+            _apply_statement(tables, _normalize(sql))
+        except ValueError as error:
+            raise ValueError(f"{__name__} cannot follow this statement of a migration. {error}\n{sql}") from None
     return tables
 
 
-def _parse_primary_key(definition: str) -> Sequence[str]:
-    primary_key = _PRIMARY_KEY.search(definition)
-    return re.findall(r"\w+", primary_key["columns"] or primary_key["column"]) if primary_key else ()
+def _normalize(sql: str) -> str:
+    """Return a statement on one line, without its comments and quoted texts, which may contain commas and parentheses."""
+    return " ".join(_TEXT_OR_COMMENT.sub(" ", sql).split())
 
 
-def _alter(table: Table, sql: str) -> Table:
-    columns = table.columns + re.findall(r"ADD COLUMN (\w+)", sql)
-    dropped_columns = re.findall(r"DROP COLUMN (\w+)", sql)
-    return table._replace(columns=[column for column in columns if column not in dropped_columns])
+def _apply_statement(tables: dict[str, Table], sql: str) -> None:
+    if match := _CREATE_TABLE.fullmatch(sql):
+        tables[match["table"]] = _parse_table(match["table"], match["definitions"])
+    elif match := _DROP_TABLE.fullmatch(sql):
+        del tables[_require_table(tables, match["table"])]
+    elif match := _RENAME_TABLE.fullmatch(sql):
+        tables[match["new_name"]] = tables.pop(_require_table(tables, match["table"]))
+    elif match := _ALTER_TABLE.fullmatch(sql):
+        name = _require_table(tables, match["table"])
+        for action in _split_list(match["actions"]):
+            tables[name] = _apply_action(tables[name], action)
+    else:
+        raise ValueError("This form of statement is not supported.")
+
+
+def _require_table(tables: dict[str, Table], name: str) -> str:
+    if name not in tables:
+        raise ValueError(f"The table {name} does not exist.")
+    return name
+
+
+def _parse_table(name: str, definitions: str) -> Table:
+    """Return the table that definitions such as ``day TEXT, total INTEGER, PRIMARY KEY (day)`` describe."""
+    columns: list[str] = []
+    key: list[str] = []
+    for definition in _split_list(definitions):
+        if match := _COLUMN.fullmatch(definition):
+            columns.append(match["column"])
+            if "PRIMARY KEY" in definition:
+                key = [match["column"]]
+        elif match := _PRIMARY_KEY.fullmatch(definition):
+            key = match["columns"].split(", ")
+        elif not _OTHER_CONSTRAINT.fullmatch(definition):
+            raise ValueError(f'The definition "{definition}" is not supported.')
+    return Table(columns, _UNIQUE_INDEX_KEYS.get(name, key))
+
+
+def _apply_action(table: Table, action: str) -> Table:
+    """Return a table after one action of ALTER TABLE. No supported action changes the key."""
+    if (match := _ADD_COLUMN.fullmatch(action)) and "PRIMARY KEY" not in action:
+        return Table([*table.columns, match["column"]], table.key)
+    if (match := _DROP_COLUMN.fullmatch(action)) and match["column"] not in table.key:
+        return Table([column for column in table.columns if column != match["column"]], table.key)
+    if _STORAGE_OPTION.fullmatch(action):
+        return table
+    raise ValueError(f'The action "{action}" is not supported.')
+
+
+def _split_list(text: str) -> Iterator[str]:
+    """Split at the commas outside of parentheses, so that ``a TEXT, PRIMARY KEY (a, b)`` has two items."""
+    depth = start = 0
+    for mark in re.finditer(r"[(),]", text):
+        if mark[0] == "(":
+            depth += 1
+        elif mark[0] == ")":
+            depth -= 1
+        elif depth == 0:
+            yield text[start : mark.start()].strip()
+            start = mark.end()
+    yield text[start:].strip()
