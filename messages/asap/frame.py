@@ -64,7 +64,7 @@ class Frame:
 
     def _split_segments(self, text: str) -> list[str]:
         segments = text.split(self.terminator)
-        if "\n" in text or "\r" in text or f"{self.terminator} " in text:
+        if "\n" in text or "\r" in text or f"{self.terminator} " in text or text.startswith(" "):
             segments = [segment.strip("\r\n ") for segment in segments]
         if self.terminator in "\r\n":  # A blank line is no segment.
             segments = [segment for segment in segments if segment]
