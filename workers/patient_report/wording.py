@@ -30,6 +30,7 @@ _ABBREVIATION = re.compile(
     r"\b[A-Z]{2}(?= [0-9]{5})|\b(?:[BCDFGHJKLMNPQRSTVWXZ]{3,}|NE|NW|SE|SW|PO|DEA|NPI|II|III|IV)\b"
 )
 """Words that stay in capitals: a state before a ZIP code, words without vowels such as CVS, and some others."""
+_ORDINAL: Final = re.compile(r"(?:1St|2Nd|3Rd|[0-9]Th)\b")
 
 
 def format_table_date(day: date) -> str:
@@ -146,6 +147,7 @@ def readable(text: str) -> str:
         r"[^\W\d_]+", lambda word: abbreviations_by_position.get(word.start(), word[0].capitalize()), text
     )
     title_case = re.sub(r"\bMc([a-z])", lambda match: f"Mc{match[1].upper()}", title_case)
+    title_case = _ORDINAL.sub(lambda match: match[0].lower(), title_case)
     return re.sub(r"['’]S\b", "'s", title_case)
 
 

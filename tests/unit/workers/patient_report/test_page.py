@@ -214,6 +214,7 @@ def test_no_name_can_change_the_page() -> None:
         ("CVS PHARMACY #123", "CVS Pharmacy #123"),
         ("FINN MCLANE-O'HARA", "Finn McLane-O'Hara"),
         ("77 ELM ST, HARTFORD, CT 06103", "77 Elm St, Hartford, CT 06103"),
+        ("100 W 21ST ST, 4TH FLOOR, APT 2B", "100 W 21st St, 4th Floor, Apt 2B"),
         ("de la Cruz", "de la Cruz"),
     ],
 )
