@@ -15,9 +15,9 @@ from workers.portal.pasted_names import is_name, may_be_full_name
 from workers.portal.pasted_table import Line
 
 _PATIENT_WORDS: Final = ("patients", "patient", "pat", "pt", "client", "member", "person", "child", "resident")
-"""What a label calls the patient. A longer word comes before its beginning."""
-_PATIENT_PREFIX: Final = re.compile(rf"^({'|'.join(_PATIENT_WORDS)})?(legal)?")
-"""This is removed from a label before it is compared with the next four patterns."""
+"""What a label calls the patient."""
+_PATIENT_PREFIX: Final = rf"({'|'.join(_PATIENT_WORDS)})?(legal)?"
+"""A label may have this before any of the next four patterns."""
 _LAST_NAME_LABEL: Final = re.compile(r"last|lastname|namelast|lname|surname|familyname")
 _FIRST_NAME_LABEL: Final = re.compile(r"first|firstname|namefirst|fname|givenname")
 _FULL_NAME_LABEL: Final = re.compile(r"(fullname|name)?(lastfirst(mi?|middle)?)?")
@@ -174,9 +174,9 @@ def _says_patient(label: str) -> bool:
 
 def _find_columns(header: Line, pattern: re.Pattern[str]) -> list[int]:
     labels = [_keep_letters(cell) for cell in header.cells]
-    return [
-        position for position, label in enumerate(labels) if label and pattern.fullmatch(_PATIENT_PREFIX.sub("", label))
-    ]
+    # The prefix is matched together with the rest, because "patientsurname" begins with both "patient" and "patients".
+    whole_label = re.compile(f"{_PATIENT_PREFIX}({pattern.pattern})")
+    return [position for position, label in enumerate(labels) if label and whole_label.fullmatch(label)]
 
 
 def _keep_letters(text: str) -> str:

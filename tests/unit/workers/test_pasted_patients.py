@@ -43,6 +43,7 @@ def read(text, columns=None):
         "Name DOB\nAna Rivera 3/9/1971",
         "Last, First, DOB\nRivera, Ana 3/9/1971",
         "Last,First,DOB\nRivera,Ana,19710309",
+        "Patient First Name,Patient Surname,DOB\nAna,Rivera,3/9/1971",
         "| Patient | DOB |\n|---|---|\n| Rivera, Jr., Ana | 3/9/1971 |",
         "Time  Patient      DOB       Last Visit\n8:00  Rivera, Ana  3/9/1971  9/14/2024",
         "\ufeffSchedule for Tuesday\n\nTime,First Name,Middle,Last Name,Provider,D.O.B.\n9:30,Ana,Maria,Rivera,Lee,3.9.1971",
