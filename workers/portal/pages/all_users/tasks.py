@@ -26,6 +26,8 @@ _CREDENTIALS: Final = {
 }
 _SOON: Final = timedelta(days=90)
 """How far ahead the page looks for credentials. The emails begin later."""
+_REQUEST_PAGES_MAX: Final = 10
+"""The page looks for approvals among an investigator's newest 500 requests, because each 50 of them take another query."""
 
 
 class Task(NamedTuple):
@@ -114,14 +116,18 @@ async def _find_account_tasks(context: RequestContext) -> AsyncIterator[Task]:
 
 
 async def _find_request_tasks(context: RequestContext) -> AsyncIterator[Task]:
-    result = await context.read(HistoryRequestsListed, HistoryAnswer)
-    for request in result.requests or ():
-        if request.state == "approved" and not request.is_case_closed:
-            yield Task(
-                f"Retrieve the report for case {request.case_number}",
-                f"/requests/{request.request_id}",
-                "Your request has been approved.",
-            )
+    cursor = None
+    for _ in range(_REQUEST_PAGES_MAX):
+        result = await context.read(HistoryRequestsListed, HistoryAnswer, before=cursor, hides_others=True)
+        for request in result.requests or ():
+            if request.state == "approved" and not request.is_case_closed:
+                yield Task(
+                    f"Retrieve the report for case {request.case_number}",
+                    f"/requests/{request.request_id}",
+                    "Your request has been approved.",
+                )
+        if (cursor := result.next) is None:
+            return
 
 
 async def _find_pharmacy_tasks(context: RequestContext) -> AsyncIterator[Task]:
@@ -129,8 +135,12 @@ async def _find_pharmacy_tasks(context: RequestContext) -> AsyncIterator[Task]:
         yield Task(
             "Correct rejected records", "/reports", f"{_format_count(errors, 'record')} to correct and resubmit."
         )
-    if (late := await context.read_list("missing_days")).items:
-        yield Task("Submit missing data", "/reports", f"{_format_count(late, 'submission')} overdue.")
+    late = await context.read_list("missing_days")
+    while not late.items and late.next:  # A page is empty if the days of all its pharmacies are excused.
+        late = await context.read_list("missing_days", after=late.next)
+    if late.items:
+        overdue = ("At least " if late.next else "") + count(len(late.items), "submission")
+        yield Task("Submit missing data", "/reports", f"{overdue} overdue.")
 
 
 async def _find_registration_tasks(context: RequestContext) -> AsyncIterator[Task]:
