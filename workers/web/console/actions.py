@@ -16,9 +16,9 @@ _MINUTE_CHARS: Final = len("2026-12-27T10:15")
 
 async def actions_page(context: ConsoleContext) -> Response:
     """Show what operators did and why. The entries of one bulk action become one line with a count."""
-    entries = await context.site.store.read(lambda tx: overview.list_operator_actions(tx, limit=_ACTIONS_MAX))
+    entries = await context.site.store.read(lambda tx: overview.list_operator_actions(tx, limit=_ACTIONS_MAX + 1))
     lines: list[tuple[Row, int]] = []
-    for entry in entries:
+    for entry in entries[:_ACTIONS_MAX]:
         if lines:
             first_entry, count = lines[-1]
             if _is_same_bulk_action(first_entry, entry):
@@ -27,7 +27,8 @@ async def actions_page(context: ConsoleContext) -> Response:
         lines.append((entry, 1))
     snapshot = await context.site.snapshots.latest()
     integrity_check = snapshot.status.proof
-    return await context.page("actions", "Operator actions", proof=integrity_check, lines=lines)
+    cut_off_at = _ACTIONS_MAX if len(entries) > _ACTIONS_MAX else None
+    return await context.page("actions", "Operator actions", proof=integrity_check, lines=lines, cut_off_at=cut_off_at)
 
 
 def _is_same_bulk_action(entry: Row, other: Row) -> bool:

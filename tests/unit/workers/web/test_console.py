@@ -246,6 +246,17 @@ async def test_the_last_proof_is_beside_the_actions(desk: Desk, faults: int, tex
     assert text in (await desk.browser.get("/actions")).text
 
 
+async def test_the_actions_page_says_when_it_omits_older_entries(desk: Desk) -> None:
+    await desk.sign_in()
+    action = {"act": "part paused", "object": "relay", "operator": "ana", "why": "A test."}
+    now = datetime.now(UTC).isoformat()
+    with patch("store.operations.overview.list_operator_actions") as list_actions:
+        for total, is_cut_off in ((200, False), (201, True)):
+            list_actions.return_value = [{**action, "acted_at": now}] * total
+            text = (await desk.browser.get("/actions")).text
+            assert ("200 entries" in text, "Only the newest" in text) == (True, is_cut_off)
+
+
 def test_a_page_refuses_plain_text() -> None:
     """Only text that was made for pages can be shown. The error does not repeat the text."""
     assert safe_text.finalize(safe_text.sentence("Ask bo@example.org.")) == "Ask b***@example.org."
