@@ -112,7 +112,8 @@ def _find_group(groups: Sequence[FailureGroup], cause: str) -> FailureGroup | No
 def _format_title(failures: _Failures, failed_count: int) -> str:
     kind = safe_text.kind(failures.newest.kind)
     if not failed_count:
-        return f"{kind} messages are failing and being retried"
+        state = "failing and being retried" if failures.newest.is_retried else "waiting"
+        return f"{kind} messages are {state}"
     messages = safe_text.pluralize(failed_count, f"{kind} message")
     return f"{messages} failed"
 
