@@ -118,6 +118,12 @@ def temporary_site_file(
         file.unlink(missing_ok=True)
 
 
+def build_api_url(site: Settings) -> str:
+    """Return the address of the HTTP API, which uses TLS if it has a certificate."""
+    scheme = "https" if site.entrance_certificate else "http"
+    return f"{scheme}://{site.entrance_listen}"
+
+
 def _build_connection_variables(site: Settings, public_key: tuple[str, str]) -> dict[str, str]:
     url = site.amqp_url.get_secret_value()
     login = urlsplit(url)
@@ -126,7 +132,7 @@ def _build_connection_variables(site: Settings, public_key: tuple[str, str]) -> 
         "PMP_AMQP_URL": url,
         "PMP_MANAGEMENT_URL": site.management_url.get_secret_value(),
         "PMP_CONSOLE_LISTEN": site.console_listen,
-        "ENTRANCE_URL": f"http://{site.entrance_listen}",
+        "ENTRANCE_URL": build_api_url(site),
         "RABBITMQ_USER": login.username or "",
         "RABBITMQ_PASSWORD": login.password or "",
         "SEALING_KEY_ID": key_id,

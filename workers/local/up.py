@@ -39,7 +39,7 @@ from workers.local.sample_site import (
 )
 from workers.local.sftp import serve_sftp_if_configured
 from workers.local.site_broker import running_broker
-from workers.local.site_file import LOCAL, temporary_site_file
+from workers.local.site_file import LOCAL, build_api_url, temporary_site_file
 from workers.local.site_settings import complete_settings, is_private_site
 from workers.recovery.ownership import Ownership
 from workers.settings import Settings
@@ -136,7 +136,7 @@ async def _print_addresses(
     """Tell the user where everything is, including a one-time sign-in link to the console."""
     for line in describe_site_addresses(site, public_key, file, has_test_account=has_test_account):
         say(line)
-    say(f"HTTP:         http://{site.entrance_listen}")
+    say(f"HTTP:         {build_api_url(site)}")
     if site.console_listen:
         async with factory.open_store(site) as store:
             say(f"Console:      {await create_sign_in_link(store, site)} (one-time link)")
