@@ -59,8 +59,8 @@ def _combine_descriptions(uses: Sequence[_Use]) -> str:
         uses_by_description[use.description].append(use)
     if len(uses_by_description) == 1:
         return uses[0].description
-    first_paths = {first.path for first, *_ in uses_by_description.values()}
-    is_told_apart_by_path = len(first_paths) == len(uses_by_description)
+    description_by_path = {use.path: use.description for use in uses}
+    is_told_apart_by_path = all(description_by_path[use.path] == use.description for use in uses)
     paragraphs = []
     for description, alike in uses_by_description.items():
         labels = dict.fromkeys(use.path if is_told_apart_by_path else use.kind for use in alike)
