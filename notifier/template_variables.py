@@ -14,7 +14,8 @@ a table    a list of objects with the fields of the table
 ========== =======================================================================
 
 A fact called ``name``, ``…_name`` or ``supervisors``, and a pair with such a label, holds what somebody typed as a name.
-It gets a space after each dot, so that no mail program takes "St.Clair" or "example.org" for a link.
+It gets a space after each dot that could be part of a host name, so that no mail program takes "St.Clair" or "example.org"
+for a link. Initials such as "J.R." stay as they are, and so does a fact whose name begins with ``file_``.
 """
 
 from __future__ import annotations
@@ -79,7 +80,7 @@ def prose(text: str) -> str:
 
 
 def without_optional(declared: Sequence[Fact], values: Mapping[str, object]) -> dict[str, object]:
-    """Return only the required variables, in the rows of tables too."""
+    """Return the variables without the optional ones. An optional table stays, so that its rows are tried without theirs."""
     required: dict[str, object] = {}
     for fact in declared:
         value = values.get(fact.name)

@@ -67,7 +67,11 @@ def _joined(match: re.Match[str]) -> str:
 
 
 def name_words(text: str) -> tuple[str, ...]:
-    """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is."""
+    """Return the words of a name without case, accents, suffixes and initials. A placeholder stays what it is.
+
+    A leading O or D counts as a particle, even with a period: "D. Michael" gives "dmichael", and "D.J." gives "d". Stored patient
+    keys depend on this.
+    """
     if text.isascii() and text.isalnum():  # one plain word, as most names are
         return (text.lower(),)
     return main_words(repair_encoding(text))
@@ -79,7 +83,7 @@ def main_words(text: str) -> tuple[str, ...]:
     words = _split_words(text)
     if not words:  # The text has only punctuation.
         return (" ".join(text.split()).casefold(),)
-    # A name that consists of suffixes, or of initials, keeps them.
+    # A name that consists of suffixes, or of initials that do not begin with a particle, keeps them.
     without_suffixes = [word for word in words if word not in SUFFIXES] or words
     return tuple(_join_particle(_drop_initials(without_suffixes)) or without_suffixes)
 

@@ -79,7 +79,10 @@ class FillRows:
         return self._join_segments(cells, is_as_is=is_as_is)
 
     def needs_as_is(self, row: Sequence[str]) -> bool:
-        """Return whether a row has a number that looks as if a spreadsheet had damaged it."""
+        """Return whether a row would be rejected or have its numbers reformatted, unless it is marked to be read as is.
+
+        The mark excuses damaged numbers and an unknown species. A row with another error is rejected in spite of it.
+        """
         try:
             self.text_of(row)
         except WrongCell:

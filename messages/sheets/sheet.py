@@ -223,6 +223,7 @@ def _is_model(kind: Any) -> bool:
 
 
 def _convert_indexes_to_lists(value: Any) -> Any:
+    """Turn dictionaries with numeric keys into lists. Gaps close, so the model's errors count only the items that are filled."""
     if not isinstance(value, dict):
         return value
     if value and all(isinstance(key, int) for key in value):

@@ -25,7 +25,8 @@ _TITLED_NAME: Final = re.compile(
 def apply_headings(lines: Sequence[Line], today: date) -> list[Line]:
     """Return the lines, each with the provider of the heading above it, such as "Provider: Dana Maple".
 
-    A line that is only a heading is left out.
+    A line with only such a label and name is left out. A heading without a label, such as "Dr. Maple", stays, because it may be
+    a patient.
     """
     providers = [_read_heading(line, today) for line in lines]
     if not _are_headings_above_rows(lines, providers):

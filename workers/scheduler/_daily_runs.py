@@ -25,7 +25,10 @@ from workers.scheduler.steps import Step, plan_steps
 
 @dataclass(frozen=True, slots=True)
 class DailyRunner:
-    """Runs daily sweeps. When ``stopping`` is set, a run ends after its current step."""
+    """Runs daily sweeps. When ``stopping`` is set, a run ends after its current step.
+
+    The exception is a run that is repeated for its postponed penalties, which goes through all its steps.
+    """
 
     context: RunContext
     stopping: asyncio.Event

@@ -1,7 +1,8 @@
 """Say in which fields two records with the same key describe different fills (check R34, rule 48).
 
 Case, accents, punctuation and a value that only one of the two has do not count. Neither do the patient's address and the
-date sold, which a pharmacy's software may update before it sends a record again.
+date sold, which a pharmacy's software may update before it sends a record again. The exception is the patient's first or last
+name: if both records have a birth date, an empty name differs from any other.
 """
 
 from __future__ import annotations

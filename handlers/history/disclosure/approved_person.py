@@ -2,7 +2,8 @@
 
 A clinician's list errs on the side of offering too many, so it has anyone with the same first name and birth date. An approval
 covers one person, so no name and no birth date may be entirely different. For a request about Michael Brennan, the records of
-Mike Brennan and Michael Brenan are offered, but not those of Michael Wojcik, or of a Michael Brennan who was born years later.
+Mike Brennan and Michael Brenan are offered, but not those of Michael Wojcik, or of a Michael Brennan with an unrelated birth
+date. If both names are equal, the birth date may have one typing error, even in the decade, such as 1990 for 1970.
 """
 
 from __future__ import annotations
