@@ -16,7 +16,7 @@ from notifier.catalog import Template
 from notifier.transport import Accepted, Refused, SendResult, ServerMisconfigured, Temporary, Unknown
 from store.messaging import mail_failures, outbox
 from store.messaging.outbox import LeasedMessage, SendingOutcome
-from store.outbox_replies import MISCONFIGURED, keep_recheck
+from store.outbox_replies import MISCONFIGURED, keep_late_attempt, keep_recheck
 from workers.relay.refusals import find_mailbox_status
 from workers.relay.rejections import Rejection, Verdict, build_undeliverable_outcome
 from workers.relay.reminders import is_reminder
@@ -111,7 +111,7 @@ class RetryRules:
 def _build_site_refusal_reply(leased: LeasedMessage, sent: Temporary | Refused) -> str:
     if leased.is_released:  # The stored reply records that an operator released it.
         return leased.reply
-    reply = f"{sent.code} {sent.reply}"
+    reply = keep_late_attempt(f"{sent.code} {sent.reply}", previous=leased.reply)
     # The rechecks of several dead addresses can look like a site-wide refusal, and must not be repeated every minute.
     if isinstance(sent, Temporary) or find_mailbox_status(sent) is None:
         reply = keep_recheck(reply, previous=leased.reply)

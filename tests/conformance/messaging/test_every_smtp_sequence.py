@@ -14,6 +14,7 @@ from notifier.transport import Refused, ServerMisconfigured, Temporary, Unknown
 from store.engines.sqlite import SqliteStore
 from store.messaging import outbox
 from store.messaging.recipients import RecipientRules
+from store.outbox_replies import RELEASED
 from tests.helpers.databases import change, rows
 from tests.helpers.mail_site import FACTS, MailSite
 from tests.helpers.people import example_renderer
@@ -121,4 +122,20 @@ async def test_an_email_that_waited_for_the_quota_beyond_its_deadline_gets_one_a
     site = await begin(store)
     await attempt(site, "quota full")
     await attempt(site, outcome, hours=96)
+    assert await read_state(site) == state
+
+
+@pytest.mark.parametrize("obstacle", ["busy", "hourly limit"])
+@pytest.mark.parametrize("is_released", [False, True])
+@pytest.mark.parametrize(("outcome", "state"), [("accepted", "sent"), ("no connection", "refused")])
+async def test_a_wait_does_not_use_up_the_attempt_of_a_late_email(store, obstacle, is_released, outcome, state):
+    site = await begin(store)
+    if is_released:
+        await change(store, f"UPDATE outbox SET reply = '{RELEASED}' WHERE destination = '{PAT}'")
+    else:
+        await attempt(site, "quota full")
+    for hours in (96, 2):
+        await attempt(site, obstacle, hours=hours)
+        assert await read_state(site) == "due"
+    await attempt(site, outcome, hours=2)
     assert await read_state(site) == state
