@@ -210,7 +210,7 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
         raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
     # The separated people's IDs name nobody now, so their matches could no longer be merged.
     for match in await proposals.load_matches(context.tx, separated_ids, "open"):
-        await proposals.decide(context.tx, match.no, "ended", _build_decision(context))
+        await proposals.end_match(context.tx, match.no, _build_decision(context))
     await _reassess_key(context, key, mix_up_state="declined")
     return Done({"patient_id": key})
 

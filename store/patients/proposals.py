@@ -262,7 +262,7 @@ async def decide(tx: Transaction, no: int, state: State, decision: Decision) -> 
 
 
 async def end_match(tx: Transaction, no: int, decision: Decision) -> None:
-    """End a pending match that the records no longer suggest, without forgetting that an administrator once declined it."""
+    """End a pending match without a decision on it, and without forgetting that an administrator once declined it."""
     await tx.run("proposals.keep_refusal", no=no, system=SYSTEM)
     await decide(tx, no, "ended", decision)
 
@@ -271,7 +271,9 @@ async def was_declined(tx: Transaction, match: Proposal) -> bool:
     """Return whether an administrator has declined a match or undone its merge, and has not merged its patients since."""
     if match.state == "merged" or match.decided_by is None:
         return False
-    return match.decided_by != SYSTEM or await tx.row("proposals.was_declined", no=match.no) is not None
+    # An administrator who separates or rejoins records ends their matches, without deciding them.
+    has_refusal = match.state != "ended" and match.decided_by != SYSTEM
+    return has_refusal or await tx.row("proposals.was_declined", no=match.no) is not None
 
 
 async def reopen_ended(tx: Transaction, no: int, *, now: datetime) -> None:
@@ -311,7 +313,8 @@ async def end_key_proposals(tx: Transaction, key: str, state: State, decision: D
     """End the open proposals about a key, because it stands for other people now. Its mix-up, if any, gets ``state``."""
     await tx.run("proposals.decide_mix", patient_key=key, state=state, **_build_decision_columns(decision))
     for row in await tx.rows("proposals.of_key", patient_key=key):
-        await decide(tx, row["no"], "ended", decision)
+        if row["state"] == "open":
+            await end_match(tx, row["no"], decision)
 
 
 async def load_shared_prescriptions(tx: Transaction, span: Span) -> Sequence[Row]:

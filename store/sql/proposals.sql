@@ -1,8 +1,10 @@
 -- name: put
 -- Rules 117 and 118: Two patients may be one person, or there is new evidence for it.
+-- Whoever ended a match has not declined it, so the system's name replaces that one, as in reopen_ended.
 INSERT INTO patient_proposals (patient_id, other_id, evidence, text, state, found_at)
 VALUES (:patient_id, :other_id, :evidence, :text, 'open', :found_at)
 ON CONFLICT (patient_id, other_id) DO UPDATE SET evidence = excluded.evidence, text = excluded.text, state = 'open', is_checked = 0,
+    decided_by = CASE WHEN patient_proposals.state = 'ended' THEN 'the system' ELSE patient_proposals.decided_by END,
     found_at = CASE WHEN patient_proposals.state = 'open' THEN patient_proposals.found_at ELSE excluded.found_at END
 
 -- name: weigh
@@ -72,7 +74,8 @@ CROSS JOIN LATERAL (
 WHERE p.state = :state AND p.other_id <> ''
 
 -- name: reopen_ended
-UPDATE patient_proposals SET state = 'open', is_checked = 0, found_at = :found_at WHERE no = :no AND state || '' = 'ended'
+UPDATE patient_proposals SET state = 'open', is_checked = 0, found_at = :found_at, decided_by = 'the system'
+WHERE no = :no AND state || '' = 'ended'
 
 -- name: keep_refusal
 -- A pending match has an administrator's decision only if it was declined, and new evidence has reopened it.

@@ -4,7 +4,7 @@ import pytest
 
 from handlers.patients.keys import Person, patient_key
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientRejoined, PatientToldApart
-from tests.conformance.history.identities import KEY, MARIA
+from tests.conformance.history.identities import KEY, LICENSE, MARIA
 from tests.helpers.databases import rows
 from tests.helpers.patient_matches import ADMINISTRATOR, proposals
 
@@ -65,3 +65,31 @@ async def test_a_pending_match_follows_a_separation_and_its_undoing(office):
     assert await list_pending_matches(office) == original
     await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
     assert await list_pending_matches(office) == separated
+
+
+async def separate_and_rejoin(office):
+    await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
+    await proposals(office)
+    await office.send(PatientRejoined(patient_id=KEY, **ADMINISTRATOR))
+
+
+async def test_a_separation_declines_no_match(office):
+    await office.fills(*MARIA)
+    await office.fills(*MARIA, patient={"gender": "U"})
+    await proposals(office)
+    await separate_and_rejoin(office)
+    answer = await office.ask("ADA", *MARIA)
+    assert answer.outcome == "complete"
+    assert len(answer.report.fills) == 2
+
+
+async def test_a_separation_does_not_forget_that_a_reopened_match_was_declined(office):
+    await office.fills(*MARIA)
+    await office.fills(*MARIA, patient={"gender": "U"})
+    (match,) = await proposals(office)
+    await office.send(PatientMergeDeclined(proposal=match.no, **ADMINISTRATOR))
+    await office.fills(*MARIA, patient=LICENSE)
+    await office.fills(*MARIA, patient=LICENSE | {"gender": "U"})
+    assert len(await proposals(office)) == 1
+    await separate_and_rejoin(office)
+    assert (await office.ask("ADA", *MARIA)).outcome == "choose"
