@@ -5,7 +5,7 @@ No decision loses data. A changed patient is flagged so that their treatments ar
 
 from __future__ import annotations
 
-from collections.abc import Set
+from collections.abc import Collection, Set
 from typing import Any, Final
 
 from pydantic import JsonValue
@@ -208,11 +208,24 @@ async def rejoined(context: HandlerContext[PatientRejoined]) -> Done:
     separated_ids = (await load_patient_lookup(context.tx, [key])).patients
     if not await patients.rejoin(context.tx, key, _build_decision(context)):
         raise Refuse("not_told_apart", "The records under this patient ID have not been separated.", field="patient_id")
+    declined_ids = await _find_declined_partners(context.tx, separated_ids)
     # The separated people's IDs name nobody now, so their matches could no longer be merged.
     for match in await proposals.load_matches(context.tx, separated_ids, "open"):
         await proposals.end_match(context.tx, match.no, _build_decision(context))
     await _reassess_key(context, key, mix_up_state="declined")
+    # Rejoining is no new evidence for a match that was declined in the meantime (rule 118).
+    for partner_id in sorted(declined_ids):
+        for match in await proposals.load_by_patients(context.tx, key, partner_id):
+            await proposals.decide(context.tx, match.no, "declined", _build_decision(context))
     return Done({"patient_id": key})
+
+
+async def _find_declined_partners(tx: Transaction, patient_ids: Collection[str]) -> set[str]:
+    """Return the other patients who have a declined match with one of these, and a pending match with none."""
+    declined = await proposals.load_matches(tx, patient_ids, "declined")
+    named_ids = {patient_id for match in declined for patient_id in (match.patient_id, match.other_id)}
+    current_ids = await patients.find_patient_ids(tx, named_ids.difference(patient_ids))
+    return set(current_ids.values()) - await proposals.find_match_partners(tx, patient_ids)
 
 
 async def _reassess_key(context: HandlerContext[Any], key: str, mix_up_state: State) -> None:

@@ -93,3 +93,15 @@ async def test_a_separation_does_not_forget_that_a_reopened_match_was_declined(o
     assert len(await proposals(office)) == 1
     await separate_and_rejoin(office)
     assert (await office.ask("ADA", *MARIA)).outcome == "choose"
+
+
+async def test_a_match_that_was_declined_during_a_separation_stays_declined(office):
+    await office.fills(*MARIA)
+    await office.fills(*MISSPELLED)
+    await proposals(office)
+    await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
+    (match,) = await proposals(office)
+    await office.send(PatientMergeDeclined(proposal=match.no, **ADMINISTRATOR))
+    await office.send(PatientRejoined(patient_id=KEY, **ADMINISTRATOR))
+    await office.fills(*MARIA)
+    assert await list_pending_matches(office) == []
