@@ -2,12 +2,15 @@
 
 from dataclasses import replace
 from datetime import date, timedelta
+from functools import partial
 
 import pytest
 
+from handlers.patients.duplicates import compare_earlier, plan_writes
 from handlers.program.policy import Policy
-from store.reviews import catch_up, treatments
+from store.reviews import catch_up, spans, treatments
 from store.reviews.catch_up import Remaining
+from store.reviews.spans import Position
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import BORN_ON, LICENSE, repeat_migration, settle
@@ -164,3 +167,16 @@ async def test_an_upgrade_leaves_a_first_search_ahead_of_the_merges(history):
     await upgrade(SearchOffice(history, now=NOW))
     assert await rows(history, "SELECT passed_seq FROM projections WHERE name = 'proposals'") == [(0,)]
     assert await history.read(catch_up.count_remaining) == NOTHING
+
+
+async def test_late_messages_are_searched_again_without_the_years_between_them(store):
+    await store.write(partial(spans.save_position, job="proposals", end=Position(10_000)))
+    for seq in (9000, 5, 9050, 4000, 9020, 5, 10_000):
+        await store.write(partial(catch_up.repeat_search_of_message, seq=seq))
+    searched = []
+    while comparison := await store.read(partial(compare_earlier, limit=100)):
+        start = await store.read(partial(spans.position, job="earlier_proposals"))
+        searched.append((start.seq, comparison.upto))
+        for write in plan_writes(comparison, now=NOW):
+            await store.write(write)
+    assert searched == [(9000, 9000), (5, 5), (4000, 4000), (9020, 9050)]
