@@ -99,7 +99,10 @@ def _keep_omitted_details(reported: Registrant, stored: Registrant) -> Registran
     if reported == stored or (reported.address and reported.name.casefold() not in ("", stored.name.casefold())):
         return reported
     return reported._replace(
-        npi=reported.npi or stored.npi, phone=reported.phone or stored.phone, address=reported.address or stored.address
+        npi=reported.npi or stored.npi,
+        name=reported.name or stored.name,
+        phone=reported.phone or stored.phone,
+        address=reported.address or stored.address,
     )
 
 

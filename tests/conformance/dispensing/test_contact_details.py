@@ -31,6 +31,14 @@ async def test_only_a_zero_report_keeps_the_details_that_it_omits_unless_it_is_a
     assert (pharmacy.phone, pharmacy.address.partition(",")[0]) == (phone, street)
 
 
+async def test_a_zero_report_without_a_name_keeps_the_stored_one(store):
+    month = await ReportingMonth.begin(store)
+    await month.send_file(2, fill(2), PHA04="CORNER DRUG")
+    await month.send_file(4, ZERO_REPORT, PHA04="", PHA10=NEW_PHONE)
+    (pharmacy,) = (await month.patient_report()).pharmacies
+    assert (pharmacy.name, pharmacy.phone) == ("CORNER DRUG", NEW_PHONE)
+
+
 async def test_a_prescriber_s_phone_number_is_that_of_the_newest_fill_even_if_only_an_older_one_is_active(store):
     month = await ReportingMonth.begin(store)
     await month.send_file(3, fill(2, DSP10="90", PRE08=OLD_PHONE), fill(3, DSP10="5", PRE08=NEW_PHONE))
