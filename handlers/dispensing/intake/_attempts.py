@@ -176,11 +176,12 @@ async def store_status_report(attempt: SubmissionAttempt, reply: Mapping[str, Js
 
 async def _link_pharmacies(attempt: SubmissionAttempt) -> None:
     """Store which registered pharmacies the submission reports on, each with the number that it has in the submission."""
+    refuses_strangers = attempt.submission.rules.severity("R21.submitter") == "error"
     links = set()
     for pharmacy, registration in attempt.pharmacies():
         registered = registration.known
         # A pharmacy is not shown a stranger's submission. A contact's pharmacies were verified before it got here.
-        is_from_stranger = attempt.is_unauthorized(pharmacy.index) and not attempt.contact
+        is_from_stranger = registration.is_foreign and refuses_strangers and not attempt.contact
         if registered is not None and not is_from_stranger:
             links.add((registered.dispenser, pharmacy.dispenser))
     is_alone = len(attempt.registrations) == 1  # Only then may the pharmacy see the whole status report.

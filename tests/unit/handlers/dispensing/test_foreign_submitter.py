@@ -114,14 +114,15 @@ async def test_rule_61_can_be_a_warning_or_off(bench_of: OpenBench, how: str, ex
     assert (faults(report), counts_above_zero(report)) == (expected, {"stored": 1})
 
 
+@pytest.mark.parametrize("npi", [PHARMACY["PHA01"], "1234567890"])
 @pytest.mark.parametrize(("how", "expected"), [("refuse", ["AS1234563"]), ("warn", ["AB1234563", "AS1234563"])])
 async def test_rule_61_a_pharmacy_is_not_shown_the_file_of_a_refused_sender(
-    bench_of: OpenBench, how: str, expected: list[str]
+    bench_of: OpenBench, how: str, expected: list[str], npi: str
 ) -> None:
     bench = await bench_of(unregistered_submitter=how)
     await register(bench, submitters=("gateway",))
     await register(bench, dea=OTHERS["PHA03"], npi=OTHERS["PHA01"], ncpdp=None, submitters=("other",))
-    both = [(PHARMACY, [dispensing("1")]), (OTHERS, [dispensing("2")])]
+    both = [(PHARMACY | {"PHA01": npi}, [dispensing("1")]), (OTHERS, [dispensing("2")])]
     await hand_in(bench, write_transaction("4.2B", "T1", CREATED, both), sender="other")
     cursor = await bench.store._reader.execute("SELECT number FROM submission_pharmacies ORDER BY number")
     assert [number for (number,) in await cursor.fetchall()] == expected
