@@ -22,7 +22,7 @@ _ERROR_MESSAGES: Final = {
     ),
     "R29": (
         "No record was found with this prescription number, date filled, fill number, partial fill number and quantity. "
-        "It may have been voided already, or reported with different leading zeros."
+        "It may have been voided already."
     ),
     "R30": "A record with this prescription number, date filled, fill number and quantity is already on file.",
 }

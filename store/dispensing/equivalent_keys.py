@@ -56,6 +56,17 @@ async def list_other_spellings(
     ]
 
 
+async def load_active_equivalents(
+    tx: Transaction, keys: Sequence[RecordKey]
+) -> defaultdict[RecordKey, dict[RecordKey, EquivalentRecord]]:
+    """Return for each of these keys the active records with an equivalent one, by their stored keys."""
+    equivalents = defaultdict[RecordKey, dict[RecordKey, EquivalentRecord]](dict)
+    for key, record in await _load_equivalents(tx, keys):
+        if record.state == "active":
+            equivalents[key][_build_stored_key(record, key)] = record
+    return equivalents
+
+
 def _build_stored_key(record: EquivalentRecord, equivalent_key: RecordKey) -> RecordKey:
     _dispenser, _prescription_number, filled_on, fill_number, quantity, partial_fill = equivalent_key
     return record.dispenser, record.prescription_number, filled_on, fill_number, quantity, partial_fill

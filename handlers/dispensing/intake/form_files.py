@@ -5,7 +5,7 @@ A correction may consist of a void and a new record. Either one alone would lose
 
 from __future__ import annotations
 
-from collections.abc import Container, Sequence
+from collections.abc import Container, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
 from typing import Final
@@ -27,6 +27,7 @@ from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_id
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 from store.dispensing.dispensations import Content
+from store.dispensing.equivalent_keys import EquivalentRecord, is_other_patient, load_active_equivalents
 from store.fill_rows import RecordKey
 
 _ALREADY_STORED: Final = Finding("R30", "DSP02")
@@ -80,7 +81,7 @@ async def _may_close_errors(
     """Return whether the file has only voids, which may be meant for open errors. Those name no stored record."""
     numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
     numbers.update(
-        number for registration in registrations if registration.known for number in registration.known.former_numbers
+        number for registration in registrations if registration.known for number in registration.known.numbers
     )
     has_only_voids = bool(submission.runs) and all(run.status == "void" for run in submission.runs)
     return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
@@ -95,11 +96,14 @@ async def _report_conflicts(
     targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
     keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
     last_versions = await dispensations.lock_last_versions(tx, keys)
-    active_keys = {key for key, version in last_versions.items() if version.is_active}
+    active_keys: set[RecordKey] = {key for key, version in last_versions.items() if version.is_active}
+    equivalents = await load_active_equivalents(tx, list(keys.difference(last_versions)))
+    active_keys.update(*equivalents.values())
 
     for run, targets in zip(submission.runs, targets_by_run, strict=True):
         for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
-            if conflict := _find_conflict(run.status, target, active_keys):
+            key = None if target is None else _choose_key(target, equivalents[target.identity])
+            if conflict := _find_conflict(run.status, key, active_keys):
                 errors.note(
                     conflict,
                     line,
@@ -108,14 +112,24 @@ async def _report_conflicts(
                     fill_date=sent.filled_on,
                     fails=True,
                 )
-            elif run.status == "void" and target is not None:  # Its replacement may have the same key.
-                active_keys.discard(target.identity)
+            elif run.status == "void" and key is not None:  # Its replacement may have the same key.
+                active_keys.discard(key)
 
 
-def _find_conflict(status: str, target: Content | None, active_keys: Container[RecordKey]) -> Finding | None:
-    """Return why a record cannot take effect. ``target`` is None if its key belongs to another pharmacy."""
-    if target is None:
+def _choose_key(record: Content, equivalents: Mapping[RecordKey, EquivalentRecord]) -> RecordKey:
+    """Return the key under which a record is on file, which may have other leading zeros or another pharmacy number."""
+    keys = [
+        key
+        for key, stored in equivalents.items()
+        if not is_other_patient(stored, record.patient_last_name, record.patient_born_on)
+    ]
+    return keys[0] if len(keys) == 1 else record.identity
+
+
+def _find_conflict(status: str, key: RecordKey | None, active_keys: Container[RecordKey]) -> Finding | None:
+    """Return why a record cannot take effect. ``key`` is None if it belongs to another pharmacy."""
+    if key is None:
         return OTHER_OWNER
-    if target.identity in active_keys:
+    if key in active_keys:
         return _ALREADY_STORED if status == "new" else None
     return _UNKNOWN_BY_STATUS.get(status)

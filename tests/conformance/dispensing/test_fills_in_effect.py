@@ -381,6 +381,26 @@ async def test_a_form_may_void_a_record_and_replace_it_under_the_same_key(bench)
     assert [(pharmacy["voided"], pharmacy["stored"]) for pharmacy in result["pharmacies"]] == [(1, 1)]
 
 
+@pytest.mark.parametrize(("number", "pharmacy"), [("07001", {}), ("7001", {"PHA03": ""})])
+@pytest.mark.parametrize(
+    ("records", "status", "fills"),
+    [
+        ([void(PAT07="", PAT08="", PAT18="")], "accepted", []),
+        ([revise(PAT07="AVERY")], "accepted", [("AVERY", "30")]),
+        ([void(), new(DSP09="20")], "accepted", [("EXAMPLE", "20")]),
+        ([void(), new(PAT07="AVERY")], "accepted", [("AVERY", "30")]),
+        ([new()], "refused", [("EXAMPLE", "30")]),
+        ([void(**AVERY), new(DSP09="20")], "refused", [("EXAMPLE", "30")]),
+        ([new(**AVERY)], "accepted", [("AVERY", "30"), ("EXAMPLE", "30")]),
+    ],
+)
+async def test_a_form_finds_a_record_under_another_spelling_of_its_key(bench, number, pharmacy, records, status, fills):
+    await hand_in(bench, file("T", new(number), **pharmacy))
+    upload = DispensationFileUploaded(contact="pharmacy@example.org", content=file("F", *records), is_from_form=True)
+    assert (await bench.send(upload)).result["status"] == status
+    assert sorted(fill[1:] for fill in await active(bench)) == fills
+
+
 async def test_the_form_is_compared_too(bench):
     await submit(bench, [new()], [revise(DSP09="20")])
     upload = DispensationFileUploaded(
