@@ -48,6 +48,8 @@ class AwaitedChange(NamedTuple):
     """The digest of the void that made room for a rejected record. Repeating that void does not cancel the record."""
     is_replacement: bool = False
     """Whether it follows a void with its own key in a failed file."""
+    substitute_number: str = ""
+    """For a rejected record without a prescription number, a digest by which its correction is found instead."""
 
     def is_settled_by(self, change: Change) -> bool:
         """Return whether a record of the same prescription and day makes this one unnecessary."""

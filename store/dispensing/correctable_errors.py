@@ -1,7 +1,8 @@
 """Match records with the open errors that they correct, in time that grows only with the number of both (rule 47).
 
 An error's field is empty if it was itself wrong, and then matches any value. For example, a record of prescription 7 is rejected
-for its date filled. A later record of that pharmacy, prescription and fill then corrects it, whatever its date.
+for its date filled. A later record of that pharmacy, prescription and fill then corrects it, whatever its date. A missing
+prescription number would match most fills of its day, so a *substitute number*, made of the birth date and drug, replaces it.
 
 So errors are grouped by their *pattern*, and each record is looked up once for each combination of empty fields that occurs,
 which is nearly always one. A caller may pass a record as a plain tuple with the first fields of ``ArrivedRecord``.
@@ -17,7 +18,7 @@ from typing import Final, NamedTuple
 
 from messages.asap.values import IDENTIFIER_CHARS_MAX
 from store.contract import Transaction
-from store.dispensing.awaited_changes import AwaitedChange, Change, drop_undone, read_awaited_change
+from store.dispensing.awaited_changes import AwaitedChange, Change, digest_text, drop_undone, read_awaited_change
 
 _ANY: Final = ""
 _Pattern = tuple[str, ...]
@@ -42,6 +43,13 @@ class ArrivedRecord(NamedTuple):
     status: str = ""
     quantity: str = ""
     text: str = ""
+    born_on: str = ""
+    product_id: str = ""
+
+    @property
+    def substitute_number(self) -> str:
+        """Return what identifies the record without its prescription number. It is empty unless both values are valid."""
+        return digest_text(f"{self.born_on} {self.product_id}") if self.born_on and self.product_id else _ANY
 
     @property
     def change(self) -> Change:
@@ -117,7 +125,7 @@ async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq:
     for row in rows:
         awaited = read_awaited_change(json.loads(row["awaited_change"]))
         error = _Error(row["no"], row["reported_on"], row["created_at"] or "", awaited)
-        for number in _list_meant_numbers(row["prescription_number"]):
+        for number in _list_meant_numbers(row["prescription_number"] or awaited.substitute_number):
             key = (row["dispenser"], number, row["filled_on"], row["fill_number"], row["partial_fill"])
             errors[_build_pattern(row["sender"], *key)].append(error)
     return errors
@@ -142,10 +150,21 @@ def _build_pattern(sender: str, dispenser: str, *rest_of_key: str) -> _Pattern:
 def _match(records: Sequence[tuple[str, ...]], errors: dict[_Pattern, list[_Error]]) -> Iterator[tuple[int, _Pattern]]:
     """Yield the index of each record with each pattern that it matches."""
     combinations = {tuple(map(bool, fields)) for _sender, *fields in errors}
+    candidates = list(enumerate(records))
+    if any(error.awaited.substitute_number for group in errors.values() for error in group):
+        candidates += _list_under_substitute_numbers(records)
     for are_present in combinations:
-        for index, record in enumerate(records):
+        for index, record in candidates:
             sender, *fields = record[:_PATTERN_LENGTH]
             kept = [value if is_present else _ANY for value, is_present in zip(fields, are_present, strict=True)]
             pattern = _build_pattern(sender, *kept)
             if pattern in errors:
                 yield index, pattern
+
+
+def _list_under_substitute_numbers(records: Sequence[tuple[str, ...]]) -> Iterator[tuple[int, ArrivedRecord]]:
+    """Yield the index of each record that has a substitute number, and the record with that as its prescription number."""
+    for index, fields in enumerate(records):
+        record = ArrivedRecord(*fields)
+        if number := record.substitute_number:
+            yield index, record._replace(prescription_number=number)

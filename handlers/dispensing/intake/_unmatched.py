@@ -13,7 +13,7 @@ from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.comparison import SentRecord
 from handlers.dispensing.checks.register_checks import UNKNOWN_VOIDED, get_unknown_revision_finding
 from messages.asap.severities import CheckRules
-from store.dispensing.correctable_errors import find_first_report_days
+from store.dispensing.correctable_errors import ArrivedRecord, find_first_report_days
 from store.dispensing.record_steps import StepResult
 from store.dispensing.submissions import correction_key
 from store.fill_rows import RecordKey
@@ -54,6 +54,10 @@ def _is_voided_again(record: SentRecord, last_void_lines: Mapping[RecordKey, int
 async def _omit_corrections_of_rejected(context: AnyContext, records: Sequence[SentRecord]) -> list[SentRecord]:
     if not records:
         return []
-    keys = [(context.envelope.sender, *correction_key(record.content)) for record in records]
+    sender = context.envelope.sender
+    keys = [
+        ArrivedRecord(sender, *correction_key(content), born_on=content.patient_born_on, product_id=content.product_id)
+        for content in (record.content for record in records)
+    ]
     rejection_days = await find_first_report_days(context.tx, keys, seq=context.seq)
     return [record for record, rejected_on in zip(records, rejection_days, strict=True) if not rejected_on]

@@ -6,6 +6,7 @@ import pytest
 
 from messages.dispenser import DispenserErrorDismissed
 from tests.helpers.databases import change
+from tests.helpers.pharmacy_files import NERVE
 from tests.helpers.reporting_month import CONTACT, ReportingMonth, fill, june
 
 NEW = fill(2)
@@ -21,6 +22,7 @@ BAD_REVISION = fill(2, status="01", DSP10="3", PAT18="none")
 BAD_REVISION_60 = fill(2, status="01", DSP09="60", PAT18="none")
 BAD_VOID = fill(2, status="02", DSP06="none")
 BAD_ALEX = fill(2, PAT08="ALEX", PAT18="none")
+NEIGHBORS = [fill(2, number="RX3", PAT18="19781002"), fill(2, number="RX4", DSP08=NERVE)]
 
 # Each row has the stored records, the file with the error, later files that leave it open, and one that closes it.
 CASES = {
@@ -48,6 +50,8 @@ CASES = {
     "record that gets another quantity": ([], [BAD_NEW], [], [NEW_60]),
     "second record of the day": ([], [NEW, BAD_NEW_60], [[NEW]], [NEW_60]),
     "tab in the number": ([], [fill(2, number="RX\t2")], [[fill(2, number="RX3")]], [NEW]),
+    "missing number": (NEIGHBORS, [fill(2, DSP02="")], [NEIGHBORS], [NEW]),
+    "missing number and invalid birth date": ([], [fill(2, DSP02="", PAT18="none")], [[fill(3)]], [NEW]),
     "overlong number": ([], [fill(2, number="RX2" + "X" * 200)], [[fill(2, number="RX3")]], [NEW]),
 }
 
@@ -79,6 +83,14 @@ async def test_a_corrected_new_record_does_not_correct_its_rejected_revision(mon
     assert await report_days(month) == [june(3)]
     await month.send_file(5, REVISION)
     assert await report_days(month) == []
+
+
+async def test_records_without_a_number_each_keep_their_error(month):
+    await month.send_file(3, fill(2, DSP02=""))
+    await month.send_file(4, fill(2, DSP02="", DSP08=NERVE))
+    assert sorted(await report_days(month)) == [june(3), june(4)]
+    await month.send_record(5, filled_on=2)
+    assert await report_days(month) == [june(4)]
 
 
 async def test_single_records_follow_the_same_rule(month):
