@@ -197,7 +197,7 @@ async def _load_history(tx: Transaction, dispenser: str) -> NumberHistory:
 
 
 async def load_aliases(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
-    """Return the other numbers, current and former, of each of these numbers whose dispenser has ever changed one."""
+    """Return the other numbers, current and former, of these numbers' dispensers. One that was never used may be left out."""
     aliases = defaultdict(list)
     for row in await tx.rows("number_holders.aliases", numbers=json.dumps(sorted(numbers))):
         aliases[row["number"]].append(row["other_number"])

@@ -88,15 +88,21 @@ FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATE
 ) AS d
 
 -- name: aliases sqlite
--- The other numbers of those dispensers that have one of these numbers, and have ever changed one.
+-- The other numbers of those dispensers that have one of these numbers. Unless a dispenser has ever changed one, a number is
+-- left out if it has neither records nor open errors.
 SELECT own.number, other.number AS other_number
 FROM json_each(:numbers) AS asked CROSS JOIN dispenser_numbers AS own CROSS JOIN dispenser_numbers AS other
 WHERE own.number = asked.value AND other.dispenser = own.dispenser AND other.number <> own.number
-    AND EXISTS (SELECT 1 FROM number_holders AS h WHERE h.dispenser = own.dispenser AND h.state <> 'erased')
+    AND (EXISTS (SELECT 1 FROM number_holders AS h WHERE h.dispenser = own.dispenser AND h.state <> 'erased')
+        OR EXISTS (SELECT 1 FROM open_errors AS e WHERE e.dispenser = other.number AND e.corrected_at IS NULL)
+        OR EXISTS (SELECT 1 FROM dispensations AS d WHERE d.dispenser = other.number))
 
 -- name: aliases postgres
 SELECT own.number, other.number AS other_number
 FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS asked(value)
 CROSS JOIN LATERAL (SELECT number, dispenser FROM dispenser_numbers WHERE number = asked.value OFFSET 0) AS own
-CROSS JOIN LATERAL (SELECT 1 FROM number_holders WHERE dispenser = own.dispenser AND state <> 'erased' LIMIT 1) AS changed
 CROSS JOIN LATERAL (SELECT number FROM dispenser_numbers WHERE dispenser = own.dispenser AND number <> own.number OFFSET 0) AS other
+WHERE coalesce(
+    (SELECT 1 FROM number_holders WHERE dispenser = own.dispenser AND state <> 'erased' LIMIT 1),
+    (SELECT 1 FROM open_errors WHERE dispenser = other.number AND corrected_at IS NULL ORDER BY prescription_number LIMIT 1),
+    (SELECT 1 FROM dispensations WHERE dispenser = other.number ORDER BY prescription_number LIMIT 1)) = 1

@@ -140,3 +140,13 @@ async def test_a_contact_cannot_dismiss_a_skipped_day(month):
     outcome = await month.send(DispenserErrorDismissed(contact=CONTACT, error_id=1), sender="portal")
     assert outcome.code == "no_open_errors"
     assert await month.open_errors() == errors
+
+
+@pytest.mark.parametrize(("first", "second"), [({"PHA03": ""}, {}), ({}, {"PHA03": ""})])
+async def test_a_correction_may_have_another_of_the_pharmacy_s_numbers(month, first, second):
+    await month.send_file(2, NEW, **first)
+    await month.send_file(3, BAD_REVISION, **second)
+    await month.send_file(4, NEW, **first)
+    assert await report_days(month) == [june(3)]
+    await month.send_file(5, REVISION, **first)
+    assert await report_days(month) == []
