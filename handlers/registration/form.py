@@ -34,7 +34,7 @@ from messages.values.typed import (
     read_prescriber_dea,
     split_dea,
 )
-from store.accounts import numbers, terms
+from store.accounts import numbers, prescriber_numbers, terms
 from store.accounts.numbers import PersonDetails
 from store.registration.registrations import Registration
 
@@ -61,6 +61,8 @@ async def validate_form(
     Neither is a number of the account ``own_id``. With ``hides_accounts``, other accounts are not checked at all (rule 127).
     """
     form = _normalize_numbers(form)
+    if repeats_institution_number(form, role):
+        form = form.model_copy(update={"dea_number": None})
     # ``role.missing`` returns the fields that the role requires and the form leaves empty.
     missing = [
         FieldFault(field=f"applicant.{name}", code="missing", text="is required for this role (rule 3)")
@@ -126,6 +128,26 @@ def _normalize_numbers(form: Applicant) -> Applicant:
     return form.model_copy(update=normalized)
 
 
+def repeats_institution_number(form: Applicant, role: Role) -> bool:
+    """Return whether a resident's normalized form has the institution's DEA number, without a suffix, as the personal one too.
+
+    Kept there, it would give one resident the fills of all colleagues. In a role that needs a personal number, the same
+    number in both fields may be that of a solo practice.
+    """
+    if not role.is_resident or "dea_number" in role.fields or form.institution_dea_suffix:
+        return False
+    return form.dea_number is not None and form.dea_number == form.institution_dea_number
+
+
+async def has_institution_number(context: Context, form: Applicant) -> bool:
+    """Return whether the personal DEA number is an institution's on any form. Anybody can enter that, so it is a hint."""
+    number = normalize_identifier(form.dea_number or "")
+    if not number:
+        return False
+    is_on_same_form = number == normalize_identifier(form.institution_dea_number or "")
+    return is_on_same_form or await prescriber_numbers.is_institution_number(context.tx, number)
+
+
 def find_impossible_values(form: Applicant, today: date) -> Iterator[tuple[str, str]]:
     """Yield each field with a value that nobody can have, and what is wrong with it."""
     if (birth_date := form.date_of_birth) is not None:
@@ -172,6 +194,12 @@ async def find_form_warnings(context: Context, registration: Registration) -> As
     form = registration.applicant
     for name, text in find_impossible_values(form, context.today):
         yield FormWarning(field=name, code="not_valid", text=f"This value {text}.")
+    if await has_institution_number(context, form):
+        text = (
+            "This DEA number has also been entered as an institution’s. If several prescribers share it, ask for this "
+            "person’s own number or suffix. Otherwise, all of their prescriptions will count as this person’s."
+        )
+        yield FormWarning(field="dea_number", code="not_valid", text=text)
     async for warning in find_license_warnings(context, form):
         yield warning
     linked_ids = set()

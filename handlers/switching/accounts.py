@@ -17,7 +17,12 @@ from handlers.accounts.validity import assess_validity
 from handlers.context import AnyContext, Context, HandlerContext
 from handlers.outcomes import Outcome, Refuse
 from handlers.program.roles import Role, Roles
-from handlers.registration.form import find_impossible_values, validate_form
+from handlers.registration.form import (
+    find_impossible_values,
+    has_institution_number,
+    repeats_institution_number,
+    validate_form,
+)
 from handlers.registry import handles
 from handlers.switching.account_differences import iter_differences
 from handlers.switching.second_accounts import check_not_barred, find_duplicate_warnings
@@ -49,6 +54,10 @@ _PLACEHOLDER_SUFFIXES: Final = ("NA", "NONE", "NULL")
 """Any letters can be a suffix, but these would turn the prescriber's DEA number into one that no pharmacy reports."""
 _PLACEHOLDER_NAME_TEXT: Final = "is a placeholder, not a name"
 _UNMATCHED_LICENSE_TEXT: Final = "does not match any license, so a revocation would not suspend this account"
+_INSTITUTION_NUMBER_TEXT: Final = (
+    "has also been entered as an institution's DEA number. If several prescribers share it, all of their prescriptions count "
+    "as this user's until an administrator corrects the number"
+)
 _UNCHECKED_LICENSE_TEXT: Final = (
     "was not checked because no licenses have been imported. Import the licenses, and then import this file again"
 )
@@ -155,6 +164,10 @@ async def _find_account_warnings(context: AnyContext, rows: Mapping[int, Importe
             continue
         async for warning in find_duplicate_warnings(context, row):
             yield position, warning
+        registration = await registrations.get(tx, row.account_id)
+        if registration is not None and await has_institution_number(context, registration.applicant):
+            yield position, FieldFault(field="dea_number", code="duplicate", text=_INSTITUTION_NUMBER_TEXT)
+
         held_kinds = {credential.kind for credential in await credentials.list_for_account(tx, row.account_id)}
         if "csp" in roles.named(account.role).credentials and "csp" not in held_kinds:
             text = _UNMATCHED_LICENSE_TEXT if has_licenses else _UNCHECKED_LICENSE_TEXT
@@ -172,10 +185,9 @@ class _NewAccount(NamedTuple):
 
 async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedRow:
     """Validate and store one account, or compare the row with the account if that exists."""
-    cleaned_row, _ = _drop_impossible_values(row, context.today)
-    registration = await registrations.get(
-        context.tx, row.account_id
-    )  # An account has the same ID as its registration.
+    cleaned_row = _clean_row(context, row)
+    # An account has the same ID as its registration.
+    registration = await registrations.get(context.tx, row.account_id)
     if registration is not None:
         await _check_is_repetition(context, row, registration)
     elif errors := find_account_errors(row, context.programme.roles, context.today):
@@ -183,6 +195,15 @@ async def _store_account(context: AnyContext, row: ImportedAccount) -> AcceptedR
     else:
         await _insert_account(context, await _check_new_account(context, cleaned_row))
     return AcceptedRow(is_changed=registration is None, differences=await _list_differences(context, cleaned_row))
+
+
+def _clean_row(context: AnyContext, row: ImportedAccount) -> ImportedAccount:
+    """Return the row without impossible values, and without a resident's second copy of the institution's DEA number."""
+    cleaned_row, _ = _drop_impossible_values(row, context.today)
+    role = context.programme.roles.find_ignoring_punctuation(row.role)
+    if role is not None and repeats_institution_number(cleaned_row, role):
+        return cleaned_row.model_copy(update={"dea_number": None})
+    return cleaned_row
 
 
 async def _check_new_account(context: AnyContext, row: ImportedAccount) -> _NewAccount:
