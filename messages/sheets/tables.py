@@ -25,7 +25,7 @@ from messages.values.typed import normalize_identifier
 
 _EMAIL: Final[TypeAdapter[str]] = TypeAdapter(Email)
 _DEA: Final[TypeAdapter[str]] = TypeAdapter(PrescriberDea)
-_ACCOUNT_NUMBERS: Final = ("csp_number", "license_number", "npi", "badge_number", "institution_dea_suffix")
+_ACCOUNT_NUMBERS: Final = ("csp_number", "license_number", "npi", "badge_number", "institution_dea_suffix", "phone")
 _BETWEEN_ADDRESSES: Final = re.compile(r"[;,/|<>\s]+")
 _BETWEEN_DEA_NUMBERS: Final = re.compile(
     r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6}|[A-Z][0-8][ -]?[0-9]{7})", re.IGNORECASE
@@ -66,6 +66,14 @@ def _parse_license_status(text: str) -> str:
     return IN_RENEWAL if normalize_identifier(text) in ("ACTIVEINRENEWAL", "INRENEWAL") else text.casefold()
 
 
+def _parse_license_npi(text: str) -> str:
+    """Return an NPI without rejecting its row. Not even one that a spreadsheet has rounded may block a revocation."""
+    try:
+        return parse_identifier(text)
+    except ValueError:
+        return text
+
+
 def _filter_valid(texts: Iterable[str], adapter: TypeAdapter[str]) -> Iterator[str]:
     for text in texts:
         with suppress(ValueError):
@@ -102,14 +110,18 @@ def _split_dea_numbers(cells: dict[str, Any]) -> list[FieldFault]:
 DISPENSERS: Final = Sheet(
     name="dispensers",
     batch=ImportDispensers,
-    readers={"ncpdp": parse_ncpdp, "npi": parse_identifier, "closed_weekdays": parse_weekdays},
+    readers={
+        "ncpdp": parse_ncpdp,
+        "npi": parse_identifier,
+        "contact_phone": parse_identifier,
+        "closed_weekdays": parse_weekdays,
+    },
     split=_keep_first_email,
 )
 LICENSES: Final = Sheet(
     name="licenses",
     batch=ImportLicenses,
-    # Not even an NPI that a spreadsheet has rounded may block a revocation, so the NPI is not checked here.
-    readers={"csp_number": parse_identifier, "status": _parse_license_status, "npi": str},
+    readers={"csp_number": parse_identifier, "status": _parse_license_status, "npi": _parse_license_npi},
     expected=("name",),
 )
 ACCOUNTS: Final = Sheet(

@@ -8,7 +8,7 @@ import pytest
 from messages.errors import Invalid
 from messages.sheets.cells import LOST_ZEROS, DateParser, parse_boolean
 from messages.sheets.column_map import parse_column_map
-from messages.sheets.tables import ACCOUNTS, DISPENSERS, REVIEWS
+from messages.sheets.tables import ACCOUNTS, DISPENSERS, LICENSES, REVIEWS
 from messages.values.amounts import normalize_amount
 
 
@@ -64,6 +64,9 @@ def test_a_birth_is_never_in_the_future_and_an_expiry_may_be():
         (DISPENSERS, "ncpdp", "1234563"),
         (ACCOUNTS, "institution_dea_suffix", "123"),
         (ACCOUNTS, "badge_number", "12"),
+        (ACCOUNTS, "phone", "8605550123"),
+        (DISPENSERS, "contact_phone", "8605550123"),
+        (LICENSES, "npi", "1234567893"),
         (REVIEWS, "patient.zip", "10001"),
     ],
 )
