@@ -79,7 +79,7 @@ class TableFills:
     def read(self, rows: Iterable[Row]) -> Iterator[FillRow]:
         """Yield each row as ASAP text, or with the reason why it is refused."""
         default_header = self._build_batch_header(self._extracted_at)
-        # A refused row keeps the previous row's header, so that it does not split a batch.
+        # A row whose extract time cannot be read keeps the previous row's header, so that it does not split a batch.
         batch_header = default_header
         for line, all_cells, is_whole in rows:
             origin = SourceRow(line, self.selection.select_cells(all_cells), is_whole)
