@@ -274,9 +274,9 @@ async def _store_inactive_state(context: AnyContext, row: ImportedAccount, appro
 async def _check_is_repetition(context: AnyContext, row: ImportedAccount, registration: Registration) -> None:
     """Reject a row that has the ID of an existing account, but is another person's or says that access has ended."""
     account = await accounts.get(context.tx, row.account_id)
-    if account is None or normalize_address(row.email) not in map(
-        normalize_address, (account.email, registration.email)
-    ):
+    if account is None:
+        raise RowRefused("account_id", "is already the ID of a registration in this system that has not been approved")
+    if normalize_address(row.email) not in map(normalize_address, (account.email, registration.email)):
         raise RowRefused(
             "account_id", "already exists with a different email address. An import does not change existing accounts"
         )

@@ -6,12 +6,11 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from pydantic import ValidationError
-
 from handlers.program.dates import format_count
 from handlers.program.expiration_limits import HELD_ACCOUNTS_MIN
 from messages.credential import shorten_status
 from messages.import_ import ROWS_MAX, FinishedLicenses, ImportLicensesFinished, RejectedLicense
+from messages.sheets.cells import parse_identifier
 from workers.command_support.terminal import print_notice
 from workers.data_import.batches import ReadBatch
 from workers.data_import.sending import BatchSender, send_import_message
@@ -44,8 +43,8 @@ class LicenseListRun:
         for origin, fault in batch.faults:
             if fault.field == "status":
                 status = shorten_status(batch.cell_of(origin, "status"))
-                with suppress(ValidationError):  # Without a valid number, the row is about no account.
-                    number = batch.cell_of(origin, "csp_number")
+                with suppress(ValueError):  # Without a valid number, the row is about no account.
+                    number = parse_identifier(batch.cell_of(origin, "csp_number"))
                     self._rejected.append(RejectedLicense(csp_number=number, status=status or None))
 
     async def settle(self, sender: BatchSender) -> None:

@@ -18,7 +18,9 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, spreadsheet
+from tests.unit.handlers.bench import HandlerBench, example_programme
 from workers.data_import.batches import SheetReader
+from workers.data_import.license_list import LicenseListRun
 
 FORMS = ("CSP.0002016", "2016", "0002016", "csp 2016", "CSP-0002016")
 
@@ -74,6 +76,12 @@ async def test_a_revocation_finds_its_account_in_every_form_and_nobody_is_invite
     assert "suspended in this system, because its state controlled substance registration" in warnings[0, "state"]
     assert (await switch.office.send(ImportInvitations(per_day=10))).result == {"sent": 0, "waiting": 0}
     assert len(await switch.office.store.read(lambda tx: numbers.find_license_holders(tx, "02016"))) == len(doctors)
+
+
+async def test_a_row_with_an_unknown_status_is_reported_under_its_number_without_decimals(switch):
+    run = LicenseListRun()
+    run.note_rejections(switch.read(LICENSES, [holder("2016.0", "under review"), holder("1.2E+09", "under review")]))
+    assert [row.csp_number for row in run._rejected] == ["2016"]
 
 
 async def test_a_live_roster_changes_the_same_registration_in_any_form(switch):
@@ -285,3 +293,9 @@ async def test_closed_weekdays_are_imported_and_an_empty_cell_keeps_them(switch)
     for cell in ("Sun; MONDAY", ""):
         await switch.imports(DISPENSERS, PHARMACY | {"closed_weekdays": cell, "name": f"PHARMACY {len(cell)}"})
         assert await switch.rows("SELECT closed_weekdays FROM dispensers") == [("[0, 6]",)]
+
+
+async def test_the_id_of_a_pending_registration_is_not_blamed_on_the_address(switch):
+    await HandlerBench(switch.office.store, example_programme()).register("REG-1", email="reg-1@example.org")
+    (refusal,) = (await switch.office.send(switch.read(ACCOUNTS, [account("REG-1")]).message)).result["refused"]
+    assert "registration" in refusal["text"]
