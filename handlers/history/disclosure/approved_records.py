@@ -2,28 +2,34 @@
 
 The search runs only when the investigator collects the report. For example, a request for Ann Lee is approved on Monday, and
 Ann Park is merged with her on Tuesday. On Wednesday, the report still has only the records that were Ann Lee's on Monday.
+
+Nothing records which namesake had which fills on Monday. So if an administrator joins two Ann Lees on Tuesday, the approval ends.
 """
 
 from __future__ import annotations
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
+from datetime import datetime
 from functools import partial
 from typing import Final, NamedTuple
 
 from handlers.patients.comparison_levels import middle_names_conflict
-from handlers.patients.keys import KEY_DIGITS
+from handlers.patients.keys import KEY_DIGITS, extract_keys
 from handlers.patients.matching import Names, PatientQuery, is_exact_match
+from handlers.patients.model import ValueFrequencies
 from handlers.patients.names import repair_encoding
-from handlers.patients.namesakes import ParsedRecord, middle_words
+from handlers.patients.namesake_groups import group_by_person
+from handlers.patients.namesakes import ParsedRecord, collect_name_variants, middle_words
 from handlers.patients.normalization import read_identity
 from handlers.patients.persons import load_patients_with_unprojected, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
+from handlers.patients.value_frequencies import load_value_frequencies
 from messages.history import Criteria
 from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
 from store.history.requests import Request
-from store.patients import patients
+from store.patients import patients, proposals
 
 _SURVIVING_PATIENT = ""
 """This stands for the patient into whom the others were merged."""
@@ -48,17 +54,71 @@ async def load_approved_records(tx: Transaction, request: Request, patient_id: s
     ids_at_approval = await _load_ids_at_approval(tx, request, patient_id)
     if not ids_at_approval:
         return None
+    records = await _load_covered_records(tx, request, patient_id, ids_at_approval)
+    rows_by_fill = {record.record: record.row for record in records}
+    first_day, last_day = request.from_on.isoformat(), request.to_on.isoformat()
+    return [row for row in rows_by_fill.values() if first_day <= row["filled_on"] <= last_day]
+
+
+async def has_joined_namesakes(tx: Transaction, request: Request, patient_id: str) -> bool:
+    """Return whether a decision since the approval may have added a namesake's records to those that it covers.
+
+    Rejoining separated records does that. So can a closed mix-up, and any other decision of an administrator, after which
+    different addresses no longer separate people. Those count only if the records alone would suggest several people.
+    """
+    assert request.decided_at is not None, "only an approved request is collected"
+    own_ids = await _load_own_ids(tx, patient_id)
+    acts = await _load_administrators_acts(tx, own_ids, since=request.decided_at)
+    if "rejoined" in acts:
+        return True
+    if not acts and not await _has_closed_mix_up(tx, own_ids, since=request.decided_at):
+        return False
+    ids_at_approval = await _load_ids_at_approval(tx, request, patient_id)
+    return await _suggest_namesakes(tx, await _load_covered_records(tx, request, patient_id, ids_at_approval))
+
+
+async def _load_own_ids(tx: Transaction, patient_id: str) -> set[str]:
+    """Return every ID and key under which a decision about this patient can be stored."""
+    current_ids = await patients.find_patient_ids(tx, [patient_id, patient_id[:KEY_DIGITS]])
+    unmerged_ids = set[str]().union(*(await patients.load_keys(tx, current_ids.values())).values())
+    return unmerged_ids | extract_keys(unmerged_ids)
+
+
+async def _load_administrators_acts(tx: Transaction, ids: Collection[str], *, since: datetime) -> set[str]:
+    decisions = await patients.load_decisions(tx, ids)
+    return {decision.act for decision in decisions if not decision.is_automatic and decision.decided_at >= since}
+
+
+async def _has_closed_mix_up(tx: Transaction, ids: Collection[str], *, since: datetime) -> bool:
+    mix_ups = [proposal for proposal in await proposals.load_by_keys(tx, ids) if proposal.is_mix]
+    return any(mix_up.state == "declined" and mix_up.decided_at and mix_up.decided_at >= since for mix_up in mix_ups)
+
+
+async def _suggest_namesakes(tx: Transaction, records: Sequence[ParsedRecord]) -> bool:
+    """Return whether the records under one of the keys would be several people's if nobody had decided about them."""
+    human_records = [record for record in records if record.traits.animal is None]
+    frequencies = ValueFrequencies()
+    await load_value_frequencies(tx, collect_name_variants(human_records), frequencies)
+    for key in {record.key for record in human_records}:
+        key_records = [record for record in human_records if record.key == key]
+        if len(group_by_person(key_records, frequencies, by_home=True)) > 1:
+            return True
+    return False
+
+
+async def _load_covered_records(
+    tx: Transaction, request: Request, patient_id: str, ids_at_approval: Mapping[str, str]
+) -> Sequence[ParsedRecord]:
+    """Return a patient's records of all periods, without those that were merged with the requested person since the approval."""
     person = _read_requested_person(request, patient_id)
     records = await _load_current_records(tx, patient_id, born_on=person.query.born_on)
+    if not ids_at_approval:
+        return records
     requested_record = _find_requested_record(records, person)
     if requested_record is None:
         return ()
     approved_id = _get_id_at_approval(requested_record, ids_at_approval)
-    rows_by_fill = {
-        record.record: record.row for record in records if _get_id_at_approval(record, ids_at_approval) == approved_id
-    }
-    first_day, last_day = request.from_on.isoformat(), request.to_on.isoformat()
-    return [row for row in rows_by_fill.values() if first_day <= row["filled_on"] <= last_day]
+    return [record for record in records if _get_id_at_approval(record, ids_at_approval) == approved_id]
 
 
 async def _load_ids_at_approval(tx: Transaction, request: Request, patient_id: str) -> dict[str, str]:

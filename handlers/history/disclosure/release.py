@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, replace
-from typing import Any
+from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.history.contents.cases import select_former_users_cases, write_withholding_warning
 from handlers.history.contents.oversight import find_withheld_cases
 from handlers.history.contents.report import ReportRequest, build_report
 from handlers.history.disclosure.answers import store_repeated_reply, store_reply
-from handlers.history.disclosure.approved_records import load_approved_records
+from handlers.history.disclosure.approved_records import has_joined_namesakes, load_approved_records
 from handlers.history.disclosure.included_patients import find_included_ids, find_unmerged_ids
 from handlers.history.disclosure.permission import Asker
 from handlers.history.disclosure.review_credit import choose_additional_review_key, record_review
@@ -23,9 +23,14 @@ from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReviewStatus, Similar
 from store.accounts import accounts
 from store.contract import Row
-from store.history import releases, requests
+from store.history import approvals, releases, requests
 from store.history.requests import Request
 from store.history.views import View
+
+_APPROVAL_ENDED: Final = (
+    "The program office has changed how this patient's records are matched since the approval, which ended it. "
+    "Please submit a new request."
+)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -69,6 +74,7 @@ async def release_report(
     """Reply with the report of the selected patients. For prescribers, it counts as a review (rules 85, 88, 105)."""
     approved_records = None
     if asker.sees == "investigator":  # An approval covers one patient.
+        await _check_approval_covers(context, request, selection.patient_ids[0])
         approved_records = await load_approved_records(context.tx, request, selection.patient_ids[0])
     if approved_records is not None:
         selection = replace(selection, records=approved_records)
@@ -106,6 +112,13 @@ async def release_report(
         possible_matches=split_warning.matches,
     )
     return await reply_with_report(context, asker, request, report, selection.patient_ids, extras)
+
+
+async def _check_approval_covers(context: HandlerContext[Any], request: Request, patient_id: str) -> None:
+    """Refuse a report that may have a namesake's fills. The approval is taken back, which also ends its reminders (rule 97)."""
+    if await has_joined_namesakes(context.tx, request, patient_id):
+        await approvals.take_back(context.tx, request.request_id, reason=_APPROVAL_ENDED, now=context.now)
+        raise Refuse("not_approved", _APPROVAL_ENDED, field="request_id", is_kept=True)
 
 
 async def release_activity_report(

@@ -1,0 +1,115 @@
+"""An approval for one namesake never gives the fills of another (rule 97). All people are made up."""
+
+from datetime import timedelta
+from functools import partial
+
+import pytest
+
+from handlers.history.searches.reminders import is_report_retrievable
+from handlers.outcomes import Done
+from handlers.patients.keys import Person, patient_key
+from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMixReopened, PatientRejoined, PatientToldApart
+from messages.review import ReviewCaseOpened
+from store.patients import proposals
+from store.registration import agencies
+from tests.helpers.databases import change
+from tests.helpers.histories import a_key
+from tests.helpers.merges import BORN_ON, DECISION, ELSEWHERE, settle
+from tests.helpers.people import OFFICER, open_account
+from tests.helpers.records import NOW
+
+NORA = ("Nora", "Smith", BORN_ON)
+ANN = {"middle_name": "ANN"}
+ROSE = {"middle_name": "ROSE"}
+
+
+def find_key(last_name="SMITH"):
+    return patient_key(Person(last_name, "NORA", BORN_ON, "F", ""))
+
+
+async def prepare(office, *patients):
+    await open_account(office.store, "KIM", OFFICER)
+    training = {"registration_id": "KIM", "trained_on": NOW.date(), "by": "a", "now": NOW}
+    await office.store.write(partial(agencies.record_training, **training))
+    await office.send(ReviewCaseOpened(account_id="KIM", case_number="C-1"))
+    for details in patients:
+        await office.fills(*NORA, patient=details)
+    await office.fills("Nora", "Park", BORN_ON)
+    await settle(office, is_on=False)
+    # This makes every name and address a common one, in a state of two million.
+    counts = "CASE WHEN value = '' THEN 2000000 ELSE 30000 END"
+    await change(office.store, f"UPDATE patient_value_counts SET patient_keys = {counts}")
+
+
+async def decide(office, message):
+    office.now += timedelta(minutes=1)
+    assert isinstance(await office.send(message), Done)
+
+
+async def approve(office, request_id, **details):
+    await office.defer("KIM", *NORA, case_number="C-1", request_id=request_id, **details)
+    await decide(office, HistoryRequestDecided(request_id=request_id, decision="approve", **DECISION))
+
+
+async def keep_as_one(office):
+    """Close the possible mix-up that a user has reported, and return its number."""
+    await office.ask("ADA", *NORA)
+    await office.store.write(lambda tx: proposals.propose_match(tx, find_key(), "", (), now=NOW, text="Two people?"))
+    (mix_up,) = await office.store.read(lambda tx: proposals.load_mix_ups(tx, find_key()))
+    await decide(office, PatientMergeDeclined(proposal=mix_up.no, **DECISION))
+    return mix_up.no
+
+
+async def rejoin(office):
+    await decide(office, PatientRejoined(patient_id=find_key(), **DECISION))
+
+
+async def merge_another_name(office):
+    """After an administrator's merge, addresses no longer separate the records."""
+    await decide(office, PatientMerged(patient_id=find_key(), same_as=(find_key("PARK"),), **DECISION))
+
+
+async def count_fills(office, request_id):
+    return len((await office.open(HistoryReportCollected, requester="KIM", request_id=request_id)).report.fills)
+
+
+@pytest.mark.parametrize(
+    ("patients", "details", "join"),
+    [
+        ((ANN, ROSE), ANN, keep_as_one),
+        (({}, ELSEWHERE), {"zip": "06360"}, keep_as_one),
+        (({}, ELSEWHERE), {"zip": "06360"}, rejoin),
+        (({}, ELSEWHERE), {"zip": "06360"}, merge_another_name),
+    ],
+)
+async def test_an_approval_ends_when_namesakes_are_joined(office, patients, details, join):
+    await prepare(office, *patients)
+    if join is rejoin:
+        await decide(office, PatientToldApart(patient_id=find_key(), **DECISION))
+    for request_id in ("EARLY", "LATE"):
+        await approve(office, request_id, **details)
+    assert await count_fills(office, "EARLY") == 1
+    await join(office)
+
+    refusal = await office.send(HistoryReportCollected(requester="KIM", request_id="LATE", answer_key=a_key()))
+    assert getattr(refusal, "code", None) == "not_approved"
+    assert not await office.store.read(lambda tx: is_report_retrievable(tx, "LATE", NOW.date()))
+    (request,) = (await office.open(HistoryRequestsListed, requester="KIM", only="LATE")).requests
+    assert request.take_back_reason in refusal.text
+    await approve(office, "NEW", **details)
+    assert await count_fills(office, "NEW") > 1
+
+
+async def test_an_approval_outlasts_a_closed_mix_up_that_joins_nobody(office):
+    await prepare(office, ANN, {})
+    await approve(office, "R-1")
+    await keep_as_one(office)
+    assert await count_fills(office, "R-1") == 2
+
+
+async def test_an_approval_outlasts_a_decision_that_was_reversed(office):
+    await prepare(office, ANN, ROSE)
+    await approve(office, "R-1", **ANN)
+    await decide(office, PatientMixReopened(proposal=await keep_as_one(office), **DECISION))
+    assert await count_fills(office, "R-1") == 1
