@@ -8,6 +8,7 @@ from datetime import datetime
 from typing import Any, Final, NamedTuple
 
 from store.contract import Transaction, format_db_timestamp
+from store.history import releases
 from store.history.fills import Position
 from store.history.requests import Request, request_from_row
 
@@ -98,5 +99,4 @@ async def take_back(tx: Transaction, request_id: str, *, reason: str, now: datet
 
 async def load_page_patients(tx: Transaction, request_id: str, page: CollectedPage) -> list[str]:
     """Return the IDs of the patients who are listed on a page."""
-    rows = await tx.rows("approvals.patients_of_page", request_id=request_id, seq=page.seq)
-    return [row["patient_id"] for row in rows]
+    return await releases.load_reply_patients(tx, request_id, seq=page.seq)

@@ -45,3 +45,8 @@ async def load_by_patient_keys(tx: Transaction, keys: Collection[str], *, limit:
 async def patients(tx: Transaction, request_id: str) -> Sequence[str]:
     """Return the IDs of the patients whose fills were in the replies to a request."""
     return [row["patient_id"] for row in await tx.rows("releases.patients", request_id=request_id)]
+
+
+async def load_reply_patients(tx: Transaction, request_id: str, *, seq: int) -> list[str]:
+    """Return the IDs of the patients whose fills were in the reply to one message."""
+    return [row["patient_id"] for row in await tx.rows("approvals.patients_of_page", request_id=request_id, seq=seq)]

@@ -292,6 +292,12 @@ async def copies(tx: Transaction, request_id: str) -> Sequence[ReportCopy]:
     return [build_from_row(ReportCopy, row) for row in await tx.rows("history.copies", request_id=request_id)]
 
 
+async def load_copies_by_seq(tx: Transaction, request_id: str) -> dict[int, ReportCopy]:
+    """Return the copies of the replies to a request, oldest first, each under the sequence number of its message."""
+    rows = await tx.rows("history.copies", request_id=request_id)
+    return {row["seq"]: build_from_row(ReportCopy, row) for row in rows}
+
+
 async def load_message_copy(tx: Transaction, seq: int) -> ReportCopy | None:
     """Return the copy of the reply to a message, or None."""
     return await read_one(tx, ReportCopy, "history.copy_of_message", seq=seq)

@@ -25,7 +25,7 @@ from handlers.patients.views import record_listed_persons
 from messages.errors import Invalid, Misconfigured
 from messages.history import AnswerKey
 from messages.history_report import AnswerOutcome, HistoryAnswer
-from store.history import requests
+from store.history import releases, requests
 from store.history.requests import ReportCopy, Request
 
 
@@ -116,6 +116,21 @@ async def stored_answers(context: HandlerContext[Any], request: Request) -> list
         with suppress(Misconfigured):
             replies.append(json.loads(open_copy(copy, context.programme.report_keys)))
     return replies
+
+
+async def find_saved_report_patients(
+    context: HandlerContext[Any], request: Request, report_id: str | None
+) -> Sequence[str]:
+    """Return the patients in a saved report, by default the request's first. The user may have added others to a later one."""
+    all_ids = await releases.patients(context.tx, request.request_id)
+    if request.subject or len(all_ids) <= 1:
+        return all_ids
+    for seq, copy in (await requests.load_copies_by_seq(context.tx, request.request_id)).items():
+        with suppress(Misconfigured):
+            report = json.loads(open_copy(copy, context.programme.report_keys)).get("report")
+            if report and report_id in (None, report["report_id"]):
+                return await releases.load_reply_patients(context.tx, request.request_id, seq=seq) or all_ids
+    return all_ids
 
 
 def _open_first_report(copies: Sequence[ReportCopy], keys: Mapping[str, bytes]) -> str:

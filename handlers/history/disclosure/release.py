@@ -10,7 +10,7 @@ from handlers.context import HandlerContext
 from handlers.history.contents.cases import select_former_users_cases, write_withholding_warning
 from handlers.history.contents.oversight import find_withheld_cases
 from handlers.history.contents.report import ReportRequest, build_report
-from handlers.history.disclosure.answers import store_repeated_reply, store_reply
+from handlers.history.disclosure.answers import find_saved_report_patients, store_repeated_reply, store_reply
 from handlers.history.disclosure.approved_records import has_joined_namesakes, load_approved_records
 from handlers.history.disclosure.included_patients import find_included_ids, find_unmerged_ids
 from handlers.history.disclosure.permission import Asker
@@ -23,7 +23,7 @@ from messages.history import Animal, Criteria
 from messages.history_report import HistoryReport, ListedPerson, ReviewStatus, Similar
 from store.accounts import accounts
 from store.contract import Row
-from store.history import approvals, releases, requests
+from store.history import approvals, requests
 from store.history.requests import Request
 from store.history.views import View
 
@@ -264,7 +264,7 @@ async def release_again(context: HandlerContext[Any], asker: Asker, request: Req
     stated_reason = getattr(context.message, "reason", None)
     if stated_reason:
         reason = f"{reason} {stated_reason}"
-    patient_ids = await releases.patients(context.tx, request.request_id)
+    patient_ids = await find_saved_report_patients(context, request, report_id=None)
     await record_release(context, request, patient_ids, asker.actor.account_id, asker.actor.role.name, reason)
     return outcome
 

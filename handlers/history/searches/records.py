@@ -13,6 +13,7 @@ from handlers.history.activity_reports.approved_activity import find_reopened_pa
 from handlers.history.activity_reports.subject_warnings import write_subject_warning
 from handlers.history.activity_reports.subjects import Subject, find_subject_name, identify_visible_subject
 from handlers.history.disclosure.answers import (
+    find_saved_report_patients,
     sealed_answer,
     store_repeated_reply,
     store_reply,
@@ -210,8 +211,10 @@ async def reopened(context: HandlerContext[HistoryReportReopened]) -> Done:
     # This comes first, because it may refuse, and then nothing is released. With ``is_unchanged``, the reply even keeps its
     # original message ID. Without a report ID, the request's first report is returned.
     outcome = await store_repeated_reply(context, request, is_unchanged=True, report_id=message.report_id)
-    # These are the patients whose fills this request has released before.
-    patient_ids = await find_reopened_patients(context.tx, request, message.report_id)
+    if request.subject:
+        patient_ids = await find_reopened_patients(context.tx, request, message.report_id)
+    else:
+        patient_ids = await find_saved_report_patients(context, request, message.report_id)
     await record_release(context, request, patient_ids, message.requester, role.name, message.reason)
     if not patient_ids:  # No release was recorded, so the audit trail needs an entry of its own.
         await searches.log_audit(

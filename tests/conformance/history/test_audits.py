@@ -278,3 +278,22 @@ async def test_only_a_program_that_asks_for_it_gets_others_patients_hidden(offic
     for hides_others, expected in ((False, (True, "Maria asked.")), (True, (False, ""))):
         own, other = (await office.open(HistoryRequestsListed, requester="JO", hides_others=hides_others)).requests
         assert (own.patient.first_name, (bool(other.patient), other.reason)) == ("Maria", expected)
+
+
+async def test_a_reopened_report_is_logged_only_for_its_own_patients(office):
+    async def count_reopenings():
+        audits_by_name = [await of_patient(office, "Maria", name, MARIA[2], requester="AL") for name in last_names]
+        return [sum(search.reason == "A hearing." for search in each.audit.searches) for each in audits_by_name]
+
+    last_names = ("Example", "Exampel")
+    for last_name in last_names:
+        await office.fills("Maria", last_name, MARIA[2])
+    await office.read_all()
+    first = await office.ask("ADA", *MARIA)
+    extended = await office.choose("ADA", first, first.report.patient.similar[0].no)
+    reopening = {"requester": "JO", "request_id": first.request_id, "reason": "A hearing."}
+    await office.open(HistoryReportReopened, **reopening)
+    await office.open(HistoryReportReopened, **reopening, report_id=first.report.report_id)
+    assert await count_reopenings() == [2, 0]
+    await office.open(HistoryReportReopened, **reopening, report_id=extended.report.report_id)
+    assert await count_reopenings() == [3, 1]
