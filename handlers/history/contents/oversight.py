@@ -41,10 +41,25 @@ class _MonthKey(NamedTuple):
     month: int
 
 
+class AccessHistory(NamedTuple):
+    """Who saw a patient's records, newest first."""
+
+    accesses: tuple[Access, ...]
+    is_cut: bool
+    """Whether there were so many that the oldest may be missing."""
+
+
 async def load_accesses(
     tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
 ) -> tuple[Access, ...]:
-    """Return who saw the records of these patient IDs, newest first. Patients do not learn of open investigations (rule 104)."""
+    """Return who saw the records of these patient IDs, newest first."""
+    return (await load_access_history(tx, people, policy, is_for_patient=is_for_patient)).accesses
+
+
+async def load_access_history(
+    tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
+) -> AccessHistory:
+    """Return the access history of these patient IDs. Patients do not learn of open investigations (rule 104)."""
     rows = await _load_access_rows(tx, people)
     withheld_cases = await _select_withheld_cases(tx, rows) if is_for_patient else set()
     accesses: dict[_MessageKey | _MonthKey, Access] = {}
@@ -52,7 +67,13 @@ async def load_accesses(
         if _read_case(row) not in withheld_cases:
             access = _describe_access(row, policy)
             accesses.setdefault(_identify_access(row, access, is_for_patient=is_for_patient), access)
-    return tuple(_limit_accesses(accesses.values()))
+    return AccessHistory(tuple(_limit_accesses(accesses.values())), is_cut=_exceeds_limit(rows))
+
+
+def _exceeds_limit(rows: Iterable[Row]) -> bool:
+    messages = {(row["is_report"], row["released_at"], row["seq"]) for row in rows}
+    counts = Counter(is_report for is_report, _, _ in messages)
+    return any(count > _ACCESS_MAX for count in counts.values())
 
 
 def _limit_accesses(accesses: Iterable[Access]) -> Iterator[Access]:
@@ -82,9 +103,11 @@ async def _load_access_rows(tx: Transaction, people: Collection[str]) -> list[Ro
     ids = await load_patient_ids(tx, people)
     keys = ids.stored_keys
     load_releases = partial(releases.load_by_patient_keys, tx, keys)
-    rows = await _load_own_rows(load_releases, ids, wanted=_ACCESS_MAX * len(keys))
+    wanted = _ACCESS_MAX + 1  # The additional access shows that the list is cut.
+    # A report has a row for each key, or for each namesake that it combines.
+    rows = await _load_own_rows(load_releases, ids, wanted=wanted * (len(keys) + len(people)))
     for key in sorted(keys):
-        rows += await _load_own_rows(partial(views.load_staff_views, tx, key), ids, wanted=_ACCESS_MAX)
+        rows += await _load_own_rows(partial(views.load_staff_views, tx, key), ids, wanted=wanted)
     return sorted(rows, key=itemgetter("released_at", "seq"), reverse=True)
 
 

@@ -18,7 +18,7 @@ from handlers.history.contents.completeness import Completeness, assess_complete
 from handlers.history.contents.fills import build_fill_line, is_for_animal
 from handlers.history.contents.indicators import build_indicators, build_thresholds, describe_assessment, report_policy
 from handlers.history.contents.missing_days import check_reported_days
-from handlers.history.contents.oversight import load_accesses, posted_alerts
+from handlers.history.contents.oversight import load_access_history, posted_alerts
 from handlers.history.contents.people import build_identities, build_prescribers, reported_patient
 from handlers.history.contents.pharmacies import adjust_reporting_dates, describe_pharmacies, load_owners
 from handlers.history.contents.supplies import Dispensed, PatientFills, load_patient_fills
@@ -62,6 +62,10 @@ _NOTICES_BY_AUDIENCE: Final = {
     "investigator": (*_INVESTIGATOR_NOTICES, TREATMENT_PROGRAM_NOTICE),
     "examiner": _INVESTIGATOR_NOTICES,
 }
+_ACCESS_HISTORY_CUT: Final = (
+    "The access history is too long to show in full, so the oldest entries may be missing. The program can list them in a "
+    "patient search audit."
+)
 _CLINICAL_AUDIENCES: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers who see opioid doses and indicators (rule 98). An examiner is a medical examiner."""
 _RULES: Final[tuple[Rule, ...]] = ("prescribers_and_dispensers", "opioid_with_benzodiazepine", "daily_mme")
@@ -149,20 +153,22 @@ async def build_report(tx: Transaction, request: ReportRequest, policy: Policy, 
     if is_clinical and not risk.is_animal:
         updates["summary"] = report.summary.model_copy(update=_summarize_doses(request, risk, today))
         updates["facts"] = await _collect_facts(tx, request, report, fills, risk)
-    updates |= await _load_oversight_fields(tx, request, policy)
-    return report.model_copy(update=updates)
+    return await _add_oversight(tx, request, report.model_copy(update=updates), policy)
 
 
-async def _load_oversight_fields(tx: Transaction, request: ReportRequest, policy: Policy) -> dict[str, object]:
-    """Return who has accessed the patient's records, and the alerts that users have posted, for those who may see them."""
-    if request.audience == "patient":
-        return {"access": await load_accesses(tx, request.people, policy, is_for_patient=True)}
+async def _add_oversight(
+    tx: Transaction, request: ReportRequest, report: HistoryReport, policy: Policy
+) -> HistoryReport:
+    """Add who has accessed the patient's records, and the alerts that users have posted, for those who may see them."""
+    if request.audience not in ("patient", "administrator"):
+        return report
+    history = await load_access_history(tx, request.people, policy, is_for_patient=request.audience == "patient")
+    updates: dict[str, object] = {"access": history.accesses}
+    if history.is_cut:
+        updates["notices"] = (*report.notices, _ACCESS_HISTORY_CUT)
     if request.audience == "administrator":
-        return {
-            "access": await load_accesses(tx, request.people, policy, is_for_patient=False),
-            "alerts": await posted_alerts(tx, request.people, policy),
-        }
-    return {}
+        updates["alerts"] = await posted_alerts(tx, request.people, policy)
+    return report.model_copy(update=updates)
 
 
 async def _load_visible_fills(tx: Transaction, request: ReportRequest, policy: Policy, today: date) -> PatientFills:

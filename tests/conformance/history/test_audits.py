@@ -297,3 +297,13 @@ async def test_a_reopened_report_is_logged_only_for_its_own_patients(office):
     assert await count_reopenings() == [2, 0]
     await office.open(HistoryReportReopened, **reopening, report_id=extended.report.report_id)
     assert await count_reopenings() == [3, 1]
+
+
+@pytest.mark.parametrize(("access_count", "is_cut"), [(2, False), (3, True)])
+async def test_a_report_says_if_its_access_history_is_cut(office, monkeypatch, access_count, is_cut):
+    monkeypatch.setattr(oversight, "_ACCESS_MAX", 2)
+    await office.fills(*MARIA)
+    for _ in range(access_count):
+        await office.ask("ADA", *MARIA)
+    report = (await office.ask("JO", *MARIA, reason="A complaint.")).report
+    assert (len(report.access), any("access history" in notice for notice in report.notices)) == (2, is_cut)
