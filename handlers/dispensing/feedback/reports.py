@@ -14,13 +14,14 @@ from pydantic import JsonValue
 from handlers.context import HandlerContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.parsing import ParsedSubmission
-from handlers.dispensing.checks.register_checks import PharmacyRegistration
+from handlers.dispensing.checks.register_checks import UNKNOWN_VOIDED, PharmacyRegistration
 from handlers.dispensing.feedback._report_emails import ReportEmails
 from handlers.dispensing.feedback._report_parts import restrict_report
 from handlers.dispensing.feedback.report_recipients import find_report_recipients
 from handlers.dispensing.registry.contact_access import ContactAdvice
 from handlers.outcomes import Done, Refuse
 from messages.asap.report import FileReport, Form, PharmacyCounts
+from messages.asap.severities import CHECKS
 from messages.asap.validation_errors import Fault, pharmacy_label, sanitize_identifier
 from store.dispensing.dispensations import Counts
 
@@ -58,8 +59,19 @@ def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict
     )
     # A file's zero reports share one period. An error in it names no pharmacy, but rejects them all.
     zero_reports = min(zero_reports, result["zero_reports"] - result["zero_reports_in_error"])
-    own_report = restrict_report(full_report, own_indexes, zero_reports=zero_reports)
+    rejected_voids = _count_rejected_voids(full_report, own_pharmacies)
+    own_report = restrict_report(full_report, own_indexes, zero_reports=zero_reports, rejected_voids=rejected_voids)
     return own_report.as_json() | {"pharmacies": own_pharmacies}
+
+
+def _count_rejected_voids(report: FileReport, pharmacies: Sequence[Mapping[str, Any]]) -> int:
+    """Return these pharmacies' share of ``voids_in_error``, which a stored result shows only through its faults."""
+    problem = CHECKS[UNKNOWN_VOIDED.check].problem  # A fault does not name the variant of its check.
+    errors = [fault for fault in report.faults if fault.severity == "error" and fault.message.startswith(problem)]
+    if errors and len(report.faults) < report.faults_total:  # Their own errors may be among the unlisted ones.
+        return sum(pharmacy["voids_not_found"] for pharmacy in pharmacies)
+    labels = {_format_label(pharmacy) for pharmacy in pharmacies}
+    return sum(fault.pharmacy in labels for fault in errors)
 
 
 def _choose_form(result: Mapping[str, Any], own_pharmacies: Sequence[Mapping[str, Any]]) -> Form:

@@ -5,11 +5,14 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import timedelta
 
+import pytest
+
 from handlers.dispensing.feedback.reports import restrict_result
 from handlers.program.policy import Policy
+from messages.asap.severities import Setting
 from notifier.render import Preview, build_preview
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void
-from tests.helpers.pharmacy_files import CREATED, PHARMACY, dispensing, faults, file, hand_in, register
+from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, faults, file, hand_in, register
 from tests.unit.handlers.bench import HandlerBench
 
 SECOND = PHARMACY | {"PHA01": "1245319599", "PHA02": "", "PHA03": "AS1234563"}
@@ -61,11 +64,32 @@ async def test_a_rejected_void_counts_only_against_its_own_pharmacy(bench: Handl
     await register_chain(bench)
     bench.programme = replace(bench.programme, policy=Policy(check_severities={"R29": "error"}))
     blocks = [(PHARMACY, [dispensing("1")]), (THIRD, [dispensing("2"), dispensing("3", "02")])]
-    await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
     assert last_email_to(bench, "north").subject.startswith("Your record was accepted")
     south = last_email_to(bench, "south")
     assert south.subject.startswith("Action needed: 1 correction matched no record")
     assert "1 of 2 records was rejected" in south.text
+    assert restrict_result(report, ["AB1234563"])["status"] == "accepted"
+    assert (
+        restrict_result(report, ["BB5851197"])["text"] == "1 of 2 records was rejected. Please correct and resubmit it."
+    )
+
+
+@pytest.mark.parametrize(("severity", "status"), [("error", "refused"), ("warning", "accepted")])
+async def test_an_unlisted_void_counts_like_a_listed_one(bench: HandlerBench, severity: Setting, status: str) -> None:
+    await register_chain(bench)
+    bench.programme = replace(bench.programme, policy=Policy(check_severities={"R29": severity}, faults_listed_max=1))
+    blocks = [(PHARMACY, [dispensing("1", "02")]), (THIRD, [dispensing("2", "02")])]
+    report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    assert restrict_result(report, ["BB5851197"])["status"] == status
+
+
+async def test_a_repeated_void_is_not_called_a_rejected_zero_report(bench: HandlerBench) -> None:
+    bench.programme = replace(bench.programme, policy=Policy(check_severities={"R29": "error"}))
+    await hand_in(bench, file("T1", dispensing("1")))
+    await hand_in(bench, file("T2", dispensing("1", "02")))
+    await hand_in(bench, file("T3", dispensing("1", "02"), dispensing("2")))
+    assert build_preview(bench.written[-1]).subject.startswith("Action needed: a void matched no record")
 
 
 async def test_a_complete_void_with_a_warning_about_its_header_is_not_called_partial(bench: HandlerBench) -> None:
@@ -75,3 +99,21 @@ async def test_a_complete_void_with_a_warning_about_its_header_is_not_called_par
     preview = build_preview(bench.written[-1])
     for part in (preview.text, preview.html):
         assert "As you requested, the records in file T1 have been voided." in " ".join(part.split())
+
+
+@pytest.mark.parametrize(("day", "errors"), [("20260612", "0 errors"), ("20260714", "1 error")])
+async def test_the_subject_of_a_test_zero_report_counts_no_warnings(bench: HandlerBench, day: str, errors: str) -> None:
+    await hand_in(bench, as_test(file("T1", Dispensing({**ZERO.values, "DSP05": day}))))
+    assert build_preview(bench.written[-1]).subject.startswith(f"Test file results: {errors} ")
+
+
+@pytest.mark.parametrize(("rejected", "listed"), [(30, 30), (101, 100)])
+async def test_a_reminder_says_if_it_omits_records(bench: HandlerBench, rejected: int, listed: int) -> None:
+    await register(bench)
+    await hand_in(bench, file("T1", *(dispensing(str(number), DSP09="0") for number in range(1, rejected + 1))))
+    await bench.sweep(bench.today + timedelta(days=1), "error_reminders")
+    preview = build_preview(bench.written[-1])
+    for part in (preview.text, preview.html):
+        text = " ".join(part.split())
+        assert f"faults.csv lists {listed}." in text
+        assert ("may not name every rejected record" in text) == (listed < rejected)
