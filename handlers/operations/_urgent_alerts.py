@@ -24,7 +24,7 @@ _REASON_CHARS_MAX: Final = 10_000
 """An email with a longer text would not be sent. A recovery's findings can list any number of message IDs."""
 _MORE: Final = " and more, which `pmp status` shows."
 _STALL_DETECTION_MAX: Final = timedelta(minutes=3)
-"""A worker needs up to five checks, 20 seconds apart, to find that a resumed queue is still stalled."""
+"""A resumed queue is found to be still stalled after up to five checks, 20 seconds apart, or abandoned after two minutes."""
 
 
 class UrgentAlert(NamedTuple):
@@ -62,6 +62,7 @@ def _list_sources(snapshot: Snapshot, policy: Policy) -> dict[str, set[str]]:
     """Return what is failing, by the name of its alert."""
     return {
         **alert_checks.list_sources(snapshot.status),
+        "nobody_consumes": alert_checks.list_abandoned_queues(snapshot.status, snapshot.pauses),
         "sweep_missed": _list_overdue_sources(snapshot, policy),
         # These two are the relay's services, under the names by which an operator pauses them.
         "events_stand_still": {"publish"},
@@ -85,7 +86,9 @@ async def _list_hidden_sources(context: Context, snapshot: Snapshot, name: str) 
     if name == "sweep_missed":
         return emailed_sources & alert_checks.list_unfinished_sweeps(snapshot.status, context.policy)
     unchecked = {pause.part for pause in snapshot.pauses}
-    if name == "queue_stalled":
+    if name == "nobody_consumes":
+        unchecked = alert_checks.list_unchecked_queues(snapshot.status, snapshot.pauses)
+    if name in ("nobody_consumes", "queue_stalled"):
         unchecked |= {queue for queue in emailed_sources if await _was_just_resumed(context, queue)}
     return emailed_sources & unchecked
 

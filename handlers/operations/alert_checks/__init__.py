@@ -18,7 +18,11 @@ from handlers.operations.alert_checks._failures import UPLOAD_ALERTS, is_failing
 from handlers.operations.alert_checks._input import CheckInput
 from handlers.operations.alert_checks._jobs import list_late_sweeps, list_unfinished_sweeps
 from handlers.operations.alert_checks._outbox import explain_unsent
-from handlers.operations.alert_checks._queues import ALERT_EMAIL_COMPONENTS
+from handlers.operations.alert_checks._queues import (
+    ALERT_EMAIL_COMPONENTS,
+    list_abandoned_queues,
+    list_unchecked_queues,
+)
 from handlers.operations.alert_checks._root_causes import name_broker_outage, name_root_causes
 from handlers.operations.alert_checks._site import check_bounces, check_drug_table, check_future_runs, check_recovery
 from handlers.operations.operator_alerts import OperatorAlert
@@ -37,8 +41,10 @@ __all__ = [
     "check_future_runs",
     "check_recovery",
     "explain_unsent",
+    "list_abandoned_queues",
     "list_late_sweeps",
     "list_sources",
+    "list_unchecked_queues",
     "list_unfinished_sweeps",
     "list_unresolved",
     "name_broker_outage",

@@ -36,13 +36,33 @@ def check_consumers(site: CheckInput) -> Iterator[OperatorAlert]:
         yield OperatorAlert("nobody_consumes", "now", text, _START_WORKER, command="pmp worker")
         return
     consumed_at = _find_last_consumption(workers)
-    explained = site.paused | list_failing_subjects(site.status, "queue_stalled")
-    idle = [queue for queue, at in consumed_at.items() if site.now - at > PROCESS_GONE_AFTER and queue not in explained]
-    if idle:
+    if idle := _list_idle_queues(site.status, site.pauses, longer_than=PROCESS_GONE_AFTER):
         idle.sort(key=lambda queue: (consumed_at[queue], queue))
         names = "any queue" if len(idle) == len(consumed_at) else ", ".join(idle)
         text = f"No worker has consumed from {names} for {site.format_age(consumed_at[idle[0]])}"
         yield OperatorAlert("nobody_consumes", "now", text, _START_WORKER, command="pmp doctor")
+
+
+def list_abandoned_queues(status: Status, pauses: Sequence[Pause]) -> set[str]:
+    """Return the queues that ``nobody_consumes`` is about.
+
+    Workers that stop together have different last heartbeats, so this includes the queues that the alert is about to name.
+    """
+    if is_failing(status, "clock_wrong") or not _list_idle_queues(status, pauses, longer_than=PROCESS_GONE_AFTER):
+        return set()
+    return set(_list_idle_queues(status, pauses, longer_than=PROCESS_GONE_AFTER / 2))
+
+
+def list_unchecked_queues(status: Status, pauses: Sequence[Pause]) -> set[str]:
+    """Return the queues whose pause or stall explains why they have no consumer."""
+    return {pause.part for pause in pauses} | list_failing_subjects(status, "queue_stalled")
+
+
+def _list_idle_queues(status: Status, pauses: Sequence[Pause], *, longer_than: timedelta) -> list[str]:
+    workers = _list_workers(status)
+    consumed_at = _find_last_consumption(workers) if workers else {}
+    explained = list_unchecked_queues(status, pauses)
+    return [queue for queue, at in consumed_at.items() if status.seen_at - at > longer_than and queue not in explained]
 
 
 def _list_workers(status: Status) -> list[Process]:

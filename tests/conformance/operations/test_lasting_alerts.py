@@ -3,6 +3,7 @@
 import json
 from dataclasses import replace
 from datetime import UTC, datetime
+from functools import partial
 from types import SimpleNamespace
 
 import pytest
@@ -394,6 +395,53 @@ async def test_a_resumed_queue_has_time_to_stall_again(site, is_repaired, emails
     site.checks += [] if is_repaired else [check]
     await site.run(4)
     assert await site.list_emails("queue_stalled") == emails
+
+
+async def beat(site, **idle_minutes):
+    """Write the heartbeat of a second worker, which has not consumed from some queues for so long."""
+    queues = {f"pmp.{queue}": site.now - minutes * MINUTE for queue, minutes in idle_minutes.items()}
+    worker = replace(process(site.now, "app2:1"), queues=queues)
+    await site.store.write(lambda tx: flow.write_heartbeat(tx, worker, {}))
+
+
+@pytest.mark.parametrize("is_stalled", [False, True])
+async def test_a_queue_without_a_consumer_is_resolved_only_by_one(site, is_stalled):
+    decision = {"operator": Operator("kim"), "reason": "Test"}
+    site.checks = [partial(beat, files=3, account=0)]
+    await site.run()
+    if is_stalled:
+        await checked("queue_stalled", "pmp.files")(site)
+        await site.run(3)
+    else:
+        await site.store.write(lambda tx: paused.pause(tx, "pmp.files", **decision, now=site.now))
+        site.checks = [partial(beat, files=0, account=0)]  # A worker counts a paused queue as consumed.
+        await site.run(2)
+        await site.store.write(lambda tx: resume_component(tx, "pmp.files", **decision, now=site.now))
+        await site.run(2)
+    assert await site.list_emails("nobody_consumes") == ["now"]
+
+    site.checks = [partial(beat, files=0, account=0)]
+    await site.run(3)
+    assert await site.list_emails("nobody_consumes") == ["now", "over"]
+
+
+async def test_a_paused_queue_hides_no_other_that_loses_its_consumer(site):
+    site.checks = [partial(beat, files=3, account=0)]
+    await site.run()
+    await site.store.write(
+        lambda tx: paused.pause(tx, "pmp.files", operator=Operator("kim"), reason="Test", now=site.now)
+    )
+    for idle_minutes in (3, 0, 3):
+        site.checks = [partial(beat, files=0, account=idle_minutes)]
+        await site.run()
+    assert await site.list_emails("nobody_consumes") == ["now"] * 3
+
+
+async def test_workers_whose_last_heartbeats_differ_cause_one_email(site):
+    for minutes in (2.1, 3.1):
+        site.checks = [partial(beat, files=minutes, account=minutes - 0.5)]
+        await site.run()
+    assert await site.list_emails("nobody_consumes") == ["now"]
 
 
 async def delay_submissions(site):
