@@ -17,11 +17,13 @@ _RETRY_SERVICE: Final = "waiting"
 """The name by which an operator pauses the retries."""
 
 
-async def escalate_held_fills(tx: Transaction, alerts: list[OperatorAlert], now: datetime) -> list[OperatorAlert]:
+async def find_held_submission(tx: Transaction, now: datetime) -> UnfinishedSubmission | None:
+    """Return one of the failed submissions of which patient reports warn."""
+    return await held_messages.find_warned_failure(tx, retried_since=now - USUAL_WAIT_MAX)
+
+
+def escalate_held_fills(alerts: list[OperatorAlert], failure: UnfinishedSubmission) -> list[OperatorAlert]:
     """Make the alert that names the cause urgent, or add one if there is none."""
-    failure = await held_messages.find_warned_failure(tx, retried_since=now - USUAL_WAIT_MAX)
-    if failure is None:
-        return alerts
     cause = _find_cause_alert(alerts, failure)
     if cause is None:
         text = f"A failed submission is waiting for its next attempt ({failure.code})"

@@ -12,7 +12,7 @@ from typing import Final
 
 from handlers.operations import alert_checks, bounce_waves, license_lists, mail_quota, recoverability
 from handlers.operations._delays import find_delays
-from handlers.operations._held_fills_alert import escalate_held_fills
+from handlers.operations._held_fills_alert import escalate_held_fills, find_held_submission
 from handlers.operations._section_alerts import find_section_alerts
 from handlers.operations._unread_bounces import find_unread_bounces_alert
 from handlers.operations.alert_help import HELP
@@ -95,7 +95,11 @@ async def take_snapshot(
     delays = await find_delays(tx, status, pauses, policy)
     roles = roles or standard_roles()
 
-    alerts = await escalate_held_fills(tx, alert_checks.run_checks(status, pauses, policy, delays), now)
+    alerts = alert_checks.run_checks(status, pauses, policy, delays)
+    unresolved_names = alert_checks.list_unresolved(status, delays)
+    if held_submission := await find_held_submission(tx, now):
+        alerts = escalate_held_fills(alerts, held_submission)
+        unresolved_names.add("failures")
     alerts += await _find_site_alerts(tx, status, policy, roles, now)
     alerts += await find_slow_alerts(tx, policy, now, roles) if slow_alerts is None else slow_alerts
     alerts += await _find_recoverability_alerts(tx, policy, now)
@@ -110,7 +114,7 @@ async def take_snapshot(
         alerts,
         waiting_jobs=delays.describe_jobs(),
         is_resuming=is_resuming,
-        unresolved_names=alert_checks.list_unresolved(status, delays),
+        unresolved_names=unresolved_names,
     )
 
 

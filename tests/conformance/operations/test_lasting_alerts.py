@@ -444,6 +444,19 @@ async def test_workers_whose_last_heartbeats_differ_cause_one_email(site):
     assert await site.list_emails("nobody_consumes") == ["now"]
 
 
+async def test_a_failed_submission_is_not_resolved_by_many_more(site):
+    await site.store.write(lambda tx: fail(tx, 1))
+    await change(site.store, "UPDATE inbox SET kind = 'dispensation.file_submitted', hold = 'failed'")
+    await site.run()
+    await site.store.write(lambda tx: fail(tx, 20, site.now))
+    await site.run()
+    assert (await site.list_emails("failures"), await site.list_emails("many_failures")) == (["now"], ["now"])
+
+    await change(site.store, "UPDATE inbox SET state = 'done'")
+    await site.run()
+    assert await site.list_emails("failures") == ["now", "over"]
+
+
 async def delay_submissions(site):
     site.checks.append(lambda _: site.store.write(lambda tx: sample_queue(tx, site.now, "pmp.files", 9, 7200)))
 
