@@ -5,12 +5,14 @@ from dataclasses import replace
 from datetime import UTC, datetime
 from functools import partial
 from types import SimpleNamespace
+from unittest.mock import AsyncMock
 
 import pytest
 from pydantic import SecretStr
 
 from handlers.operations.alert_help import HELP
 from handlers.operations.alert_keys import AlertKey, build_server_exit_key
+from handlers.operations.operator_alerts import OperatorAlert
 from messages.errors import BrokerAway, Misconfigured, StoreTooSlow
 from store.dispensing import drugs
 from store.messaging import outbox
@@ -455,6 +457,14 @@ async def test_a_failed_submission_is_not_resolved_by_many_more(site):
     await change(site.store, "UPDATE inbox SET state = 'done'")
     await site.run()
     assert await site.list_emails("failures") == ["now", "over"]
+
+
+async def test_a_license_list_on_hold_is_emailed_beside_overdue_registrations(site, monkeypatch):
+    for stage in ("overdue", "overdue", "held", "held"):
+        alert = OperatorAlert("licenses_unconfirmed", "now", "Text", "Detail.", "pmp status", about=stage)
+        monkeypatch.setattr("handlers.operations.license_lists.find_alert", AsyncMock(return_value=alert))
+        await site.run()
+    assert await site.list_emails("licenses_unconfirmed") == ["now", "now"]
 
 
 async def delay_submissions(site):
