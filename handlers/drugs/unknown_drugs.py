@@ -29,12 +29,21 @@ class UnknownDrugs:
 
 
 async def unknown_drugs(
-    tx: Transaction, *, received_from: date, received_to: date, includes_imports: bool = True
+    tx: Transaction,
+    *,
+    received_from: date,
+    received_to: date,
+    includes_imports: bool = True,
+    includes_codeless: bool = True,
 ) -> UnknownDrugs:
-    """Return the unknown products among the active records that were received on these days."""
+    """Return the unknown products among the active records that were received on these days.
+
+    A *codeless* record has neither a product ID nor ingredients, which is allowed for cannabis. No drug table can identify it.
+    """
     count = drugs.count_dispensed if includes_imports else drugs.count_submitted
     # Each group counts the fills of one product, or of one combination of ingredients.
     groups = await count(tx, received_from=received_from, received_to=received_to)
+    groups = [group for group in groups if group.products or includes_codeless]
     dispensed_ndcs = {ndc for group in groups for ndc in group.products}
     known_ndcs = await drugs.look_up_drugs(tx, dispensed_ndcs)
 
