@@ -22,7 +22,7 @@ from handlers.context import Context
 from handlers.reviews.reminders import page_prescribers
 from handlers.sweeps import change, skipping_failure
 from messages.message import normalize_address
-from store.messaging import address_pauses, mail_failures
+from store.messaging import address_pauses, mail_failures, outbox
 from store.operations import sweep_runs
 from store.patients import alerts, unread_alerts
 from store.patients.alert_notices import EMAIL_PERIOD
@@ -51,7 +51,12 @@ async def email_new_alerts(context: Context) -> AsyncIterator[None]:
                 if normalize_address(prescriber.email) in addresses_to_retry:
                     await _send_unread_alerts(context, prescriber, raised_from)
                 counts = [count for number in prescriber.numbers for count in counts_by_number.get(number, ())]
-                if counts:
+                if unannounced := await _find_unannounced(context, prescriber, counts, last_run_on):
+                    send = partial(
+                        _send_late_alerts, prescriber=prescriber, counts=unannounced, raised_from=raised_from
+                    )
+                    await change(context, send)
+                elif counts:
                     _send_new_alerts(context, prescriber, counts, last_run_on)
                     # A job only reads, so ``change`` passes this write to the scheduler.
                     await change(context, partial(_mark_alerts_sent, counts=counts, raised_from=raised_from))
@@ -93,6 +98,31 @@ def _send_new_alerts(
     report_from = min(last_run_on, newest_on)
     reported_counts = [count for count in counts if count.noticed_on >= report_from or count.unsent]
     _send_alert_digest(context, prescriber, newest_on, reported_counts)
+
+
+async def _find_unannounced(
+    context: Context, prescriber: Prescriber, counts: Sequence[CrossingCount], last_run_on: date
+) -> list[CrossingCount]:
+    """Return the counts with unsent alerts, if an earlier run has already used the key of the email that would report them.
+
+    That happens when a DEA number is added to an account, and brings along an alert that is older than the last email.
+    """
+    unsent = [count for count in counts if count.unsent]
+    if not unsent:
+        return []
+    newest_on = max(count.noticed_on for count in counts)
+    if newest_on >= last_run_on:
+        return []
+    key = f"review.alert_digest:{prescriber.account_id}:{newest_on.isoformat()}"
+    return unsent if await outbox.load_series(context.tx, [key]) else []
+
+
+async def _send_late_alerts(
+    context: Context, *, prescriber: Prescriber, counts: Sequence[CrossingCount], raised_from: date
+) -> None:
+    """Email older alerts under yesterday's key, and mark them in the same transaction, so that a crash cannot lose them."""
+    _send_alert_digest(context, prescriber, context.today - timedelta(days=1), counts)
+    await alerts.mark_sent(context.tx, counts, raised_from=raised_from)
 
 
 async def _mark_alerts_sent(context: Context, *, counts: Sequence[CrossingCount], raised_from: date) -> None:
