@@ -62,10 +62,10 @@ class Sender:
     def wait(self, seconds):
         self.clock.shift(timedelta(seconds=seconds))
 
-    async def recover(self):
+    async def recover(self, *options):
         await self.worker.store.write(lambda tx: unrouted.require_recovery(tx, factory.now()))
         await self.worker.writer.flush()
-        return await self.worker.recover()
+        return await self.worker.recover(*options)
 
 
 @pytest.fixture
@@ -188,7 +188,8 @@ async def test_a_message_still_follows_earlier_ones_that_seem_later(sender):
     for envelope in delayed:
         await sender.deliver(envelope)
 
-    assert list(await sender.recover()) == ["unnoted_messages", "decided_again"]
+    # The option must not hide messages from a recovery that ends their alert.
+    assert list(await sender.recover("--since", "2099-01-01")) == ["unnoted_messages", "decided_again"]
     assert await read_active_fills(sender) == set()
     assert await sender.worker.column("SELECT state FROM accounts") == ["active", "active"]
 
@@ -224,8 +225,9 @@ async def test_a_recovery_of_lost_commits_asks_for_a_second_run_which_no_review_
     await standby.store.write(lambda tx: unrouted.require_recovery(tx, factory.now()))
     await standby.writer.flush()
 
-    code, out = await standby.site.pmp("recover", "--json")
+    code, out = await standby.site.pmp("recover", "--json", "--since", "2099-01-01")
 
+    assert standby.site.counted.tickets() == ["later", "lost"]
     assert (code, json.loads(out)["needs_second_run"]) == (1, True)
     assert (await standby.site.pmp("recover", "--checked", "Done."))[0] == 0
     assert await standby.store.read(unrouted.is_recovery_due)

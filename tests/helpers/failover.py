@@ -108,8 +108,8 @@ class Worker:
         about_recovery = ("commits_lost", "recovery_incomplete", "journal_incomplete")
         return [alert.name for alert in snapshot.needs if alert.name in about_recovery]
 
-    async def recover(self):
-        code, out = await self.site.pmp("recover", "--json")
+    async def recover(self, *options):
+        code, out = await self.site.pmp("recover", "--json", *options)
         findings = {finding["code"]: finding["text"] for finding in json.loads(out)["findings"]}
         assert code == bool(findings)
         return findings

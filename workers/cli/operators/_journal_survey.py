@@ -7,10 +7,14 @@ from datetime import datetime
 from typing import Final
 
 from messages.errors import BrokerAway
+from store.contract import Store
+from store.recovery import identity
 from store.recovery.journal import RecoveryFinding
 from workers.cli.app import require_broker_url
 from workers.cli.output import ProgressBar, progress_bar
 from workers.command_support.errors import WrongUse
+from workers.command_support.terminal import print_notice
+from workers.factory import now
 from workers.recovery.journal import JournalSurvey
 from workers.recovery.journal_checkpoints import NoJournal, open_checkpoints
 from workers.settings import Settings
@@ -23,6 +27,25 @@ UNKNOWN_BRANCH: Final = (
 NO_JOURNAL: Final = RecoveryFinding(
     "no_journal", "There is no journal. Messages received after the backup are lost unless their senders resend them."
 )
+
+
+async def find_database_start(store: Store) -> datetime | None:
+    """Return when this database took over the broker. Older messages in the journal belong to a previous database."""
+    began_at = (await store.read(identity.get)).began_at
+    return min(began_at, now()) if began_at else None
+
+
+async def widen_to_database_start(store: Store, begins_at: datetime | None) -> datetime | None:
+    """Return a time that skips none of this database's messages, for a recovery that ends the alert about their loss.
+
+    No later time is known to be safe. A binding is missing before a check notices it, and the message of a lost commit may
+    have waited in its queue for days.
+    """
+    database_start = await find_database_start(store)
+    if begins_at is None or (database_start is not None and begins_at <= database_start):
+        return begins_at
+    print_notice("warning: --since is ignored, because the missing messages may be older.")
+    return database_start
 
 
 async def survey_journal(

@@ -29,7 +29,14 @@ from workers.broker.queue_depths import depths
 from workers.cli.app import (
     require_broker_url,
 )
-from workers.cli.operators._journal_survey import NO_JOURNAL, PROGRESS_STEPS, UNKNOWN_BRANCH, show_share, survey_journal
+from workers.cli.operators._journal_survey import (
+    NO_JOURNAL,
+    PROGRESS_STEPS,
+    UNKNOWN_BRANCH,
+    show_share,
+    survey_journal,
+    widen_to_database_start,
+)
 from workers.cli.operators._reprocessing import AUDIT_REASON, find_interrupted_start, reprocess_messages, store_findings
 from workers.cli.output import (
     progress_bar,
@@ -152,6 +159,7 @@ async def _recover_lost_commits(
     keys = settings.private_keys()
     await store.read(age.refuse_older_store)
     await use_patient_secret(store)
+    begins_at = await widen_to_database_start(store, options.begins_at)
     publisher = JournalPublisher(url)
     writer = ChangeRecordWriter(store, keys, clock=now, send=publisher.send)
     try:
@@ -159,7 +167,7 @@ async def _recover_lost_commits(
         with ThreadPoolExecutor(1) as threads, progress_bar("Recovering the lost commits", quiet=options.quiet):
             processor = replace(build_processor(settings, store, threads), notes=writer)
             commits = LostCommitRecovery(processor, url, settings.machine, keys, start_offset=compared.next_offset)
-            findings = await commits.run(compared.first_lost, options.begins_at)
+            findings = await commits.run(compared.first_lost, begins_at)
         await store.write(lambda tx: _record_recovered_commits(tx, settings, findings))
         # A process refuses to start while the journal's newest change records are not those of its database.
         await writer.flush()
@@ -192,7 +200,8 @@ async def _record_recovered_commits(tx: Transaction, settings: Settings, finding
 async def _recover_unrouted(settings: Settings, store: Store, options: RecoveryOptions) -> Recovery:
     """Process the messages that only the journal got, and end their alert."""
     await _refuse_running_processes(store)
-    recovery = await _restore_backup(settings, store, options)
+    begins_at = await widen_to_database_start(store, options.begins_at)
+    recovery = await _restore_backup(settings, store, replace(options, begins_at=begins_at))
     await store.write(lambda tx: unrouted.record_recovery(tx, now()))
     is_backup = recovery.restored_records > 0  # The backup may have been made while the alert was active.
     return recovery if is_backup else replace(recovery, cause=Cause.UNROUTED)

@@ -16,10 +16,10 @@ from datetime import datetime
 from handlers.program.dates import format_count
 from messages.values.date_display import format_datetime
 from store.contract import Store
-from store.recovery import comparison
+from store.recovery import comparison, unrouted
 from store.recovery.journal import RecoveryFinding
 from workers.cli.app import require_broker_url
-from workers.cli.operators._journal_survey import NO_JOURNAL, UNKNOWN_BRANCH, survey_journal
+from workers.cli.operators._journal_survey import NO_JOURNAL, UNKNOWN_BRANCH, survey_journal, widen_to_database_start
 from workers.cli.output import print_json, print_line, print_wrapped
 from workers.command_support.errors import WrongUse
 from workers.recovery.journal import JournalSurvey
@@ -58,6 +58,8 @@ async def _build_preview(
     has_continued = await _has_continued_after_loss(settings, store)
     if has_continued and branch:  # No branch's change records fit such a database.
         raise WrongUse(UNKNOWN_BRANCH)
+    if has_continued or await store.read(unrouted.is_recovery_due):
+        begins_at = await widen_to_database_start(store, begins_at)
     with ThreadPoolExecutor(1) as threads, await RecoveryChain.after(store, settings.private_keys()) as chain:
         survey = JournalSurvey(build_processor(settings, store, threads), chain)
         has_journal = await survey_journal(settings, survey, begins_at, branch, quiet=quiet)
