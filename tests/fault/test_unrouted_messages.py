@@ -24,7 +24,7 @@ from tests.helpers.running import runs_well
 from tests.helpers.site import example_ticket
 from workers import factory
 from workers.broker.connection import connected
-from workers.broker.topology import INBOUND, plan_topology
+from workers.broker.topology import INBOUND, find_queue, plan_topology
 from workers.consumer.attempt import Attempt
 from workers.recovery.journal_replay import Replay
 
@@ -58,6 +58,12 @@ class Sender:
 
     async def send(self, kind, body=None, /, **fields):
         await self.deliver(await self.strand(kind, body, **fields))
+
+    async def queue_copies(self, envelope, copies):
+        """Leave a message in its queue several times, as a sender does that resends it while the workers are stopped."""
+        message = Message(envelope.body, type=envelope.kind, user_id=envelope.sender, message_id=envelope.message_id)
+        for _ in range(copies):
+            await self.exchange.channel.default_exchange.publish(message, find_queue(envelope.kind))
 
     def wait(self, seconds):
         self.clock.shift(timedelta(seconds=seconds))
@@ -187,8 +193,9 @@ async def test_a_message_still_follows_earlier_ones_that_seem_later(sender):
     sender.wait(60)
     for envelope in delayed:
         await sender.deliver(envelope)
+        await sender.queue_copies(envelope, 3)
 
-    # The option must not hide messages from a recovery that ends their alert.
+    # Neither the queues' lengths nor the option may hide messages from a recovery that ends their alert.
     assert list(await sender.recover("--since", "2099-01-01")) == ["unnoted_messages", "decided_again"]
     assert await read_active_fills(sender) == set()
     assert await sender.worker.column("SELECT state FROM accounts") == ["active", "active"]

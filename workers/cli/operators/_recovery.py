@@ -255,6 +255,10 @@ async def _check_messages(
         return 0, applied.findings
     unfinished_count = await applied.survey.without_outcome()
     lost_count = await applied.survey.lost() if unfinished_count else 0
+    if unfinished_count > lost_count and await store.read(unrouted.is_recovery_due):
+        # A queue's length does not show which messages it has, and senders resend those that got no reply.
+        text = f"Messages that were in the journal, but not in the database, and perhaps in no queue: {unfinished_count:,}."
+        return unfinished_count, [RecoveryFinding("unnoted_messages", text)]
     if not lost_count:
         return unfinished_count, []
     if not applied.chain.restored and await _is_any_queue_read(settings):
