@@ -712,15 +712,25 @@ MOVED = {
     "handlers.reviews.reviews:other_key": "handlers.reviews.reviews:find_alternate_key",
     "handlers.reviews.schedules:Supplied": "handlers.reviews.schedules:ScheduledFill",
     "handlers.reviews.schedules:with_schedules": "handlers.reviews.schedules:load_scheduled_fills",
-    "handlers.reviews.supply:REACH_DAYS": "handlers.reviews.supply:LOOKBACK_DAYS",
+    "handlers.reviews.supply:LOOKBACK_DAYS": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:REACH_DAYS": "handlers.reviews.supply_records:LOOKBACK_DAYS",
+    "handlers.reviews.supply:SOLD_DAYS_MAX": "handlers.reviews.supply_records",
     "handlers.reviews.supply:Supply.same_medicine": "medicine_key",
-    "handlers.reviews.supply:day_in": "handlers.reviews.supply:parse_day",
-    "handlers.reviews.supply:reported_on": "handlers.reviews.supply:find_report_date",
-    "handlers.reviews.supply:stated_schedules": "handlers.reviews.supply:read_reported_schedules known=drug_table",
+    "handlers.reviews.supply:build_alert_supply": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:build_supply": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:day_in": "handlers.reviews.supply_records:parse_day",
+    "handlers.reviews.supply:find_report_date": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:may_count": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:parse_day": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:read_reported_schedules": "handlers.reviews.supply_records",
+    "handlers.reviews.supply:reported_on": "handlers.reviews.supply_records:find_report_date",
+    "handlers.reviews.supply:stated_schedules": "handlers.reviews.supply_records:read_reported_schedules known=drug_table",
     "handlers.reviews.supply:supply_for_alerts": (
-        "handlers.reviews.supply:build_alert_supply known=drug_table said_at=reported_at"
+        "handlers.reviews.supply_records:build_alert_supply known=drug_table said_at=reported_at"
     ),
-    "handlers.reviews.supply:supply_of": "handlers.reviews.supply:build_supply known=drug_table said_at=reported_at marks=flags",
+    "handlers.reviews.supply:supply_of": (
+        "handlers.reviews.supply_records:build_supply known=drug_table said_at=reported_at marks=flags"
+    ),
     "handlers.reviews.threshold_crossings:crossings_of": "handlers._legacy:list_crossings whose=lookup",
     "handlers.reviews.threshold_crossings:crossings_with_bases": (
         "handlers.reviews.threshold_crossings:find_crossings_with_evidence whose=lookup"

@@ -16,7 +16,8 @@ from handlers.measures.quarters import DateRange, Quarter
 from handlers.patients.namesakes import read_animal_name
 from handlers.patients.originals import Original, read_original
 from handlers.reviews.refills import adjust_for_refills
-from handlers.reviews.supply import Supply, build_supply, daily_mme
+from handlers.reviews.supply import Supply, daily_mme
+from handlers.reviews.supply_records import build_supply
 from messages.history_report import UNKNOWN_DAYS_MAX
 from store.dispensing.drugs import Drug, DrugLookup
 from store.dispensing.extracts import IMPORTED

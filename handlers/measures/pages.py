@@ -23,7 +23,7 @@ from handlers.reviews.attribution import attribute_by_npi
 from handlers.reviews.excuses import load_excusing_days
 from handlers.reviews.rule_start import find_first_counted_day
 from handlers.reviews.schedules import ScheduledFill, load_scheduled_fills
-from handlers.reviews.supply import LOOKBACK_DAYS
+from handlers.reviews.supply_records import LOOKBACK_DAYS
 from handlers.reviews.treatments import DAY, add_days, apply_reviews, build_course
 from handlers.rights.review_duty import select_exempt_numbers
 from store.contract import Transaction

@@ -19,7 +19,8 @@ from handlers.drugs.substances import CLASSES, pick_strictest_schedule
 from handlers.measures.fills import Fill, ParsedSupply
 from handlers.patients.originals import Original
 from handlers.program.policy import Policy
-from handlers.reviews.supply import Supply, daily_mme, parse_day, read_reported_schedules
+from handlers.reviews.supply import Supply, daily_mme
+from handlers.reviews.supply_records import parse_day, read_reported_schedules
 from messages.asap.values import canonical_quantity
 from messages.files.formulas import escape_formula
 from messages.values.ages import compute_age

@@ -27,7 +27,8 @@ Read the main modules in this order:
 1. ``treatments.py`` builds courses and due dates, ``reviews.py`` stores reviews, and ``sweeps.py`` sends the emails.
 2. ``projection.py`` and ``counting.py`` keep the tables up to date, and ``attribution.py`` finds a record's prescriber.
    ``read_ahead.py`` keeps today's records from waiting behind an import.
-3. ``supply.py`` computes a supply, and ``refills.py`` and ``repeats.py`` keep it from counting twice.
+3. ``supply.py`` defines a supply, and ``supply_records.py`` builds one. ``refills.py`` and ``repeats.py`` keep it from
+   counting twice.
 4. ``clinical_alerts.py`` computes the levels. ``assessment.py`` judges them for a patient report, and ``alert_episodes.py`` and
    ``threshold_crossings.py`` turn them into alerts, which ``_clinical_alert_emails.py`` emails.
 """

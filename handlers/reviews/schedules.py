@@ -12,7 +12,7 @@ from handlers.drugs.derived_fields import complete_drug, is_narcotic
 from handlers.drugs.plausibility import is_supply_too_long
 from handlers.patients.originals import read_original
 from handlers.reviews.attribution import attribute_for_reviews
-from handlers.reviews.supply import read_reported_schedules
+from handlers.reviews.supply_records import read_reported_schedules
 from handlers.reviews.treatments import NARCOTIC_V, SCHEDULES
 from store.contract import Transaction
 from store.dispensing import drugs

@@ -1,9 +1,10 @@
-"""Turn a dispensation record into a supply: its drugs, its daily dose and the days that it covers (rules 88, 93).
+"""Describe a fill as a supply: its drugs, its daily dose and the days that it covers (rules 88, 93).
 
 Opioid doses are compared in morphine milligram equivalents (MME). The daily MME is strength x quantity / days' supply x the
 CDC's factor for the opioid. For example, 60 tablets of oxycodone 10 mg for 30 days are 20 mg per day. The factor is 1.5, so
 the dose is 30 MME per day. If they are filled on March 1 and picked up on March 3, they cover March 3 through April 1.
-``refills.py`` may then move those days, if an earlier supply is still running.
+``supply_records.py`` builds a supply from a stored record. ``refills.py`` may then move its days, if an earlier supply is still
+running.
 
 A days' supply is questionable ("doubted" in field names) if it is implausibly long, such as 300 days of an opioid. Such
 a supply counts for 30 days.
@@ -15,64 +16,27 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace
-from datetime import UTC, date, tzinfo
+from datetime import date
 from decimal import Decimal
 from functools import lru_cache
-from types import MappingProxyType
 from typing import Final, Literal
 
-from handlers.dispensing.checks.record_dates import read_record_day
-from handlers.drugs.derived_fields import complete_drug, is_identified, is_methadone, is_treatment_medicine
+from handlers.drugs.derived_fields import is_methadone, is_treatment_medicine
 from handlers.drugs.doses import Dose, daily_dose
-from handlers.drugs.ingredients import load_mme_factors
-from handlers.drugs.plausibility import (
-    Portion,
-    QuantityDoubt,
-    find_quantity_doubt,
-    is_supply_too_long,
-    list_compound_opioids,
-)
-from handlers.patients.keys import is_animal
-from handlers.patients.originals import Original, read_ingredients, read_original
-from handlers.reviews.treatments import DAY, add_days
+from handlers.drugs.plausibility import QuantityDoubt, is_supply_too_long
+from handlers.reviews.treatments import DAY
 from messages.history_report import UNKNOWN_DAYS_MAX
-from store.contract import Row, parse_timestamp
-from store.dispensing.drugs import Drug, DrugLookup
-from store.dispensing.extracts import restore_real_time
+from store.dispensing.drugs import Drug
 from store.dispensing.repeats import RecordVersion
-from store.dispensing.treatment_statuses import TREATMENT_MARK
-from store.reviews.treatments import PatientRecord, RecordKey
+from store.reviews.treatments import RecordKey
 
-SOLD_DAYS_MAX: Final = 90
-"""No pharmacy holds a filled prescription for longer than this. A later date sold is a mistake."""
-LOOKBACK_DAYS: Final = 365 + SOLD_DAYS_MAX
-"""A supply that was filled up to this many days before a period may reach into it, so it must be read too."""
-_FIRST_DAY: Final = date(1900, 1, 1)
-_LAST_DAY: Final = date(2999, 12, 31)
-"""Fill dates are clamped to this range, because date arithmetic near the year 1 or 9999 can overflow."""
 _DOUBTED_DAYS: Final = 30
 """A questionable supply counts for the customary month. Its other days prove nothing."""
-_STATUS_FIELD: Final = "DSP01"
-_PRODUCT_TYPE_FIELD: Final = "DSP07"
-_UNIT_FIELD: Final = "DSP11"
-_DATE_SOLD_FIELD: Final = "DSP17"
-_NO_DOSE: Final = Dose(mme=None, buprenorphine_mg=None)
+NO_DOSE: Final = Dose(mme=None, buprenorphine_mg=None)
 _NEW_RECORD: Final = RecordVersion()
-_REVISION_CODES: Final = ("01", "REVISE")
-"""DSP01 of a revision, in a file and in JSON."""
-_SCHEDULES: Final = MappingProxyType({"01": "I", "02": "II", "03": "III", "04": "IV", "05": "V"})
 
 # This says how a fill identifies its product: by National Drug Code (NDC), by another code, as a compound, or as cannabis.
 Kind = Literal["ndc", "other_code", "compound", "cannabis"]
-_KINDS: Final[dict[str, Kind]] = {
-    "02": "other_code",
-    "03": "other_code",
-    "04": "other_code",
-    "05": "other_code",
-    "06": "compound",
-    "07": "cannabis",
-}
-"""The type of product ID for each code in DSP07. Any other code means a National Drug Code (NDC)."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -208,7 +172,7 @@ class Supply:
     @property
     def is_clinic_methadone(self) -> bool:
         """Whether it is methadone from an opioid treatment program, which has no MME."""
-        return self.is_from_program and _is_methadone(self.drugs)
+        return self.is_from_program and is_methadone_only(self.drugs)
 
     @property
     def daily_mg(self) -> float:
@@ -287,7 +251,8 @@ class Supply:
         return first_on <= day <= last_on
 
 
-def _is_methadone(drugs: Sequence[Drug]) -> bool:
+def is_methadone_only(drugs: Sequence[Drug]) -> bool:
+    """Return whether these drugs contain methadone, and no other opioid."""
     opioids = [drug for drug in drugs if drug.drug_class == "opioid"]
     return bool(opioids) and all(map(is_methadone, opioids))
 
@@ -302,176 +267,10 @@ def daily_mme(supply: Supply) -> Decimal | None:
     if not supply.drugs:
         return None
     _dispenser, _number, _filled_on, _fill_number, quantity, _partial_fill = supply.key
-    return _calculate_opioid_dose(supply.drugs[0], quantity, "", supply.days_supply).mme
-
-
-def may_count(record: PatientRecord, day: str, window_days: int) -> bool:
-    """Return whether a record may still count on a day. Only such records need their original text to be loaded.
-
-    This allows for a late pickup, and for a refill that was deferred by up to half of its days.
-    """
-    days = record.days_supply or UNKNOWN_DAYS_MAX
-    longest_reach = SOLD_DAYS_MAX + days + days // 2
-    return add_days(record.filled_on, max(longest_reach, window_days)) >= day
-
-
-def build_supply(
-    record: PatientRecord,
-    text: str,
-    fields: Original,
-    drug_table: DrugLookup,
-    today: date = date.max,
-    flags: str = "",
-    *,
-    reported_at: str = "",
-    revision: int = 1,
-) -> Supply:
-    """Build the supply of a record.
-
-    Args:
-        record: The stored record.
-        text: The record as the pharmacy sent it.
-        fields: A function that returns a field of that text by its ASAP code.
-        drug_table: The drug table's entries for the record's products.
-        today: The latest plausible date sold.
-        flags: The flags that the program has set on the record.
-        reported_at: The time of the transaction that last reported the record.
-        revision: The record's version number, starting at 1.
-    """
-    kind = _KINDS.get(fields(_PRODUCT_TYPE_FIELD), "ndc")
-    ndcs = record.products if kind in ("ndc", "compound") else ()
-    drugs = tuple(complete_drug(drug_table.monitored[ndc]) for ndc in ndcs if ndc in drug_table.monitored)
-    # The drug table also contains unmonitored products. A drug is identified if its class, such as opioid, is known.
-    is_known = bool(ndcs) and all(ndc in drug_table for ndc in ndcs) and all(map(is_identified, drugs))
-
-    unit = fields(_UNIT_FIELD)
-    if kind == "compound":
-        opioids = list_compound_opioids(record.key, unit, ndcs, read_ingredients(text), drug_table.monitored)
-        dose, quantity_doubt = _assess_compound(opioids, record.days_supply, is_known=is_known)
-    else:
-        dose, quantity_doubt = _assess_product(drugs, record.quantity, unit, record.days_supply)
-    is_from_program = TREATMENT_MARK in flags
-    if is_from_program and _is_methadone(drugs):
-        dose = _convert_to_treatment_dose(dose)
-
-    filled_on = min(max(date.fromisoformat(record.filled_on), _FIRST_DAY), _LAST_DAY)
-    sold_on = _read_date_sold(fields, filled_on, today)
-    is_revision = fields(_STATUS_FIELD) in _REVISION_CODES
-    return Supply(
-        key=record.key,
-        prescriber=record.prescriber,
-        filled_on=filled_on,
-        starts_on=sold_on or filled_on,
-        days_supply=record.days_supply,
-        drugs=drugs,
-        product=record.product_id,
-        kind=kind,
-        sold_on=sold_on,
-        dose=dose,
-        is_unknown=not is_known and kind != "cannabis",
-        is_from_program=is_from_program,
-        version=RecordVersion(reported_at, is_revision=is_revision, is_first=revision == 1),
-        quantity_doubt=quantity_doubt,
-    )
-
-
-def _assess_product(drugs: Sequence[Drug], quantity: str, unit: str, days: int) -> tuple[Dose, QuantityDoubt | None]:
-    """Return the daily dose of a single product, and why its quantity is implausible if it is."""
-    if not drugs:
-        return _NO_DOSE, None
-    dose = _calculate_opioid_dose(drugs[0], quantity, unit, days)
-    if dose.mme:
-        return dose, None
-    return dose, find_quantity_doubt((Portion(drugs[0], quantity, unit),), days, is_compound=False)
-
-
-def _assess_compound(opioids: tuple[Portion, ...], days: int, *, is_known: bool) -> tuple[Dose, QuantityDoubt | None]:
-    """Return the same for a compound. It has a dose only if all its ingredients are known."""
-    dose = _calculate_compound_dose(opioids, days) if is_known else _NO_DOSE
-    return dose, None if dose.mme else find_quantity_doubt(opioids, days, is_compound=True)
-
-
-def _convert_to_treatment_dose(methadone_dose: Dose) -> Dose:
-    """Return a dose of methadone in milligrams, as for buprenorphine. The CDC's factors do not apply to addiction treatment."""
-    # Dividing the MME by the factor gives the milligrams back. The field for milligrams is named after buprenorphine.
-    methadone_mg = methadone_dose.mme and methadone_dose.mme / load_mme_factors()["methadone"]
-    return Dose(mme=Decimal(0), buprenorphine_mg=methadone_mg)
-
-
-def _read_date_sold(fields: Original, filled_on: date, today: date) -> date | None:
-    """Return the date sold, unless it is missing, in the future, before the date filled or implausibly long after it."""
-    sold_on = read_record_day(fields, _DATE_SOLD_FIELD)
-    if sold_on is None:
-        return None
-    latest_sold_on = min(today, filled_on + DAY * SOLD_DAYS_MAX)
-    return sold_on if filled_on <= sold_on <= latest_sold_on else None
-
-
-def build_alert_supply(
-    record: PatientRecord, row: Row, drug_table: DrugLookup, zone: tzinfo, *, reported_at: str = ""
-) -> Supply | None:
-    """Return the supply of a record if emailed alerts count it. ``row`` has the record's original text and its flags.
-
-    Alerts ignore animals and exempt records (rule 43), except a treatment program's.
-    ``reported_at`` is the time of the record's transaction, which distinguishes a revision from the record that it supersedes.
-    """
-    is_exempt_or_animal = not record.has_duty
-    if is_exempt_or_animal and (TREATMENT_MARK not in row["marks"] or is_animal(row["species"])):
-        return None
-    text = row["original"]
-    return build_supply(
-        record,
-        text,
-        read_original(text),
-        drug_table,
-        find_report_date(row, zone),
-        row["marks"],
-        reported_at=reported_at,
-        revision=row["revision"],
-    )
-
-
-def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
-    """Return the day on which a record got its present content. Nobody could know of a later sale.
-
-    A revision keeps the day received, so the time of its transaction counts. The oldest revisions have none.
-    """
-    if row["revision"] == 1:
-        return date.fromisoformat(row["received_on"])
-    # The column has the time of the transaction that last reported the record.
-    if not row["said_at"]:
-        return date.max
-    received_on = date.fromisoformat(row["received_on"])
-    # The time of an imported record is stored shifted into the past, which ``restore_real_time`` undoes.
-    revised_at = parse_timestamp(restore_real_time(row["said_at"]))
-    return max(received_on, revised_at.astimezone(zone).date())
+    return calculate_opioid_dose(supply.drugs[0], quantity, "", supply.days_supply).mme
 
 
 @lru_cache(maxsize=4096)  # Refills repeat their dose, and each recount reads them again.
-def _calculate_opioid_dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:
-    return daily_dose(drug, quantity, unit, days) if drug.drug_class == "opioid" else _NO_DOSE
-
-
-def _calculate_compound_dose(opioids: Sequence[Portion], days: int) -> Dose:
-    doses = [daily_dose(*opioid, days) for opioid in opioids]
-    amounts = [dose.mme for dose in doses if dose.mme is not None]
-    if not amounts or len(amounts) != len(doses):
-        return _NO_DOSE
-    return Dose(mme=sum(amounts, Decimal(0)))
-
-
-def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: DrugLookup) -> set[str]:
-    """Return the schedules that the pharmacy reported for products that the drug table lacks (DSP34, CDI06)."""
-    codes = {fields("DSP34")}
-    for ndc, ingredient in zip(record.products, read_ingredients(text), strict=False):
-        if ndc not in drug_table:
-            codes.add(ingredient("CDI06"))
-    return {_SCHEDULES[code] for code in codes if code in _SCHEDULES}
-
-
-def parse_day(text: str) -> date | None:
-    """Return the day in a field of a record, if it has one."""
-    try:
-        return date.fromisoformat(text) if text else None
-    except ValueError:
-        return None  # Validation has already given the record a warning.
+def calculate_opioid_dose(drug: Drug, quantity: str, unit: str, days: int) -> Dose:
+    """Return a product's daily dose, which is empty if it is not an opioid."""
+    return daily_dose(drug, quantity, unit, days) if drug.drug_class == "opioid" else NO_DOSE

@@ -14,7 +14,7 @@ from handlers.history.contents.indicators import rounded_mme
 from handlers.history.contents.people import IdentityKey, identity_key
 from handlers.history.contents.supplies import Dispensed
 from handlers.patients.namesakes import read_animal_name
-from handlers.reviews.supply import read_reported_schedules
+from handlers.reviews.supply_records import read_reported_schedules
 from messages.history_report import Class, DailyDose, Fill, Identity, Pharmacy, Prescriber
 from store.dispensing.drugs import Drug
 from store.dispensing.extracts import IMPORTED

@@ -20,7 +20,8 @@ from handlers.reviews.attribution import attribute_rows, read_number_pair
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
-from handlers.reviews.supply import LOOKBACK_DAYS, Supply, build_supply, find_report_date, may_count
+from handlers.reviews.supply import Supply
+from handlers.reviews.supply_records import LOOKBACK_DAYS, build_supply, find_report_date, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Row, Transaction
 from store.dispensing import drugs, number_holders

@@ -6,7 +6,7 @@ from datetime import date, timedelta
 from handlers.patients.originals import read_original
 from handlers.program.policy import Policy
 from handlers.reviews.refills import adjust_for_refills
-from handlers.reviews.supply import build_supply
+from handlers.reviews.supply_records import build_supply
 from store.dispensing.drugs import Composition, Drug, DrugLookup
 from store.reviews.treatments import PatientRecord
 

@@ -12,7 +12,8 @@ from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import sum_daily_mme
 from handlers.reviews.refills import adjust_for_refills
-from handlers.reviews.supply import build_alert_supply, daily_mme
+from handlers.reviews.supply import daily_mme
+from handlers.reviews.supply_records import build_alert_supply
 from store.dispensing.drugs import Composition, DrugLookup
 from store.reviews.treatments import PatientRecord
 from tests.helpers.alerts import find_emailed_alerts
