@@ -25,7 +25,7 @@ from handlers.patients.normalization import read_identity
 from handlers.patients.persons import load_patients_with_unprojected, select_patient_records
 from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.patients.value_frequencies import load_value_frequencies
-from messages.history import Criteria
+from messages.history import Animal, Criteria
 from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
 from store.history.requests import Request
@@ -44,6 +44,8 @@ class _RequestedPerson(NamedTuple):
     """The words of the middle name, if the request or the list had one."""
     listed: ListedPerson | None
     """The person as the list showed them, if the investigator chose from one."""
+    animal: Animal | None
+    """The requested animal, whose owner the query then describes."""
 
 
 async def load_approved_records(tx: Transaction, request: Request, patient_id: str) -> Sequence[Row] | None:
@@ -150,7 +152,17 @@ async def _load_current_records(tx: Transaction, patient_id: str, *, born_on: st
 def _find_requested_record(records: Sequence[ParsedRecord], person: _RequestedPerson) -> ParsedRecord | None:
     """Return the record that fits the request best. Several of the merged patients may have the requested name."""
     exact_matches = [record for record in records if is_exact_match(person.query, read_identity(record.row))]
-    return max(exact_matches, key=partial(_rank_record, person), default=None)
+    matches = exact_matches or [record for record in records if _is_owners_animal(person, record)]
+    return max(matches, key=partial(_rank_record, person), default=None)
+
+
+def _is_owners_animal(person: _RequestedPerson, record: ParsedRecord) -> bool:
+    """Compare no first name and no sex, because an animal's record may have the animal's. So may its birth date."""
+    if person.animal is None or record.traits.animal is None:
+        return False
+    identity = read_identity(record.row)
+    has_last_name = Names.written(identity.last_name, identity.first_name).last == person.query.names.last
+    return has_last_name and identity.born_on in (person.query.born_on, str(person.animal.date_of_birth))
 
 
 def _rank_record(person: _RequestedPerson, record: ParsedRecord) -> tuple[bool, ...]:
@@ -180,4 +192,5 @@ def _read_requested_person(request: Request, patient_id: str) -> _RequestedPerso
     person = listed or criteria
     names = Names.written(person.last_name, person.first_name)
     query = PatientQuery(names, person.date_of_birth.isoformat(), person.gender or "", (criteria.zip or "")[:5])
-    return _RequestedPerson(query, middle_words(person.middle_name or ""), listed)
+    animal = Animal.model_validate_json(request.animal) if request.animal else None
+    return _RequestedPerson(query, middle_words(person.middle_name or ""), listed, animal)

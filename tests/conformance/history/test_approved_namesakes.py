@@ -1,6 +1,6 @@
 """An approval for one namesake never gives the fills of another (rule 97). All people are made up."""
 
-from datetime import timedelta
+from datetime import date, timedelta
 from functools import partial
 
 import pytest
@@ -8,7 +8,7 @@ import pytest
 from handlers.history.searches.reminders import is_report_retrievable
 from handlers.outcomes import Done
 from handlers.patients.keys import Person, patient_key
-from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
+from messages.history import Animal, HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientMixReopened, PatientRejoined, PatientToldApart
 from messages.review import ReviewCaseOpened
 from store.patients import proposals
@@ -112,4 +112,18 @@ async def test_an_approval_outlasts_a_decision_that_was_reversed(office):
     await prepare(office, ANN, ROSE)
     await approve(office, "R-1", **ANN)
     await decide(office, PatientMixReopened(proposal=await keep_as_one(office), **DECISION))
+    assert await count_fills(office, "R-1") == 1
+
+
+@pytest.mark.parametrize(("first_name", "born_on"), [("NORA", BORN_ON), ("REX", BORN_ON), ("NORA", "2020-02-02")])
+async def test_an_approval_keeps_an_animals_fills_after_a_merge(office, first_name, born_on):
+    """An animal's record may have the animal's first name or birth date in place of the owner's."""
+    await prepare(office, {})
+    fill_counts = {"SMITH": 1, "SMYTH": 2}
+    for last_name, fill_count in fill_counts.items():
+        await office.fills(first_name, last_name, born_on, fill_count, patient={"species": "02", "animal_name": "REX"})
+    await office.read_all()
+    await approve(office, "R-1", animal=Animal(name="Rex", date_of_birth=date(2020, 2, 2)))
+    own_key, other_key = (patient_key(Person(name, first_name, born_on, "F", "", species="02")) for name in fill_counts)
+    await decide(office, PatientMerged(patient_id=other_key, same_as=(own_key,), **DECISION))
     assert await count_fills(office, "R-1") == 1
