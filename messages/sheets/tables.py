@@ -26,6 +26,7 @@ from messages.values.typed import normalize_identifier
 _EMAIL: Final[TypeAdapter[str]] = TypeAdapter(Email)
 _DEA: Final[TypeAdapter[str]] = TypeAdapter(PrescriberDea)
 _ACCOUNT_NUMBERS: Final = ("csp_number", "license_number", "npi", "badge_number", "institution_dea_suffix", "phone")
+_SHORT_ZIP: Final = re.compile(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}")
 _BETWEEN_ADDRESSES: Final = re.compile(r"[;,/|<>\s]+")
 _BETWEEN_DEA_NUMBERS: Final = re.compile(
     r"[;,/|]|\s(?=[A-Z][A-Z9][ -]?[0-9]{6}|[A-Z][0-8][ -]?[0-9]{7})", re.IGNORECASE
@@ -34,18 +35,26 @@ _BETWEEN_DEA_NUMBERS: Final = re.compile(
 
 
 def parse_ncpdp(text: str) -> str:
-    """Return a pharmacy's NCPDP number, unless it has lost its leading zeros. Connecticut's begin with 07."""
-    number = parse_identifier(text)
-    if is_digits(number) and len(number) < NCPDP_LENGTH:
+    """Return a pharmacy's NCPDP number, unless it may have lost its leading zeros. Connecticut's begin with 07.
+
+    A final ``.0`` proves that the column was numeric, so 712340.0 is 0712340. The row's model verifies the check digit.
+    """
+    if is_digits(text) and len(text) < NCPDP_LENGTH:
         raise ValueError(LOST_ZEROS)
-    return number
+    number = parse_identifier(text)
+    return f"0{number}" if is_digits(number) and len(number) == NCPDP_LENGTH - 1 else number
 
 
 def parse_zip_code(text: str) -> str:
-    """Return a ZIP code, unless it has lost its leading zeros. New England's begin with 0."""
-    zip_code = parse_identifier(text)
-    if re.fullmatch(r"[0-9]{3,4}(-[0-9]{4})?|[0-9]{7,8}", zip_code):
+    """Return a ZIP code, unless it may have lost its leading zeros. New England's begin with 0.
+
+    A final ``.0`` proves that the column was numeric, so 6103.0 is 06103.
+    """
+    if _SHORT_ZIP.fullmatch(text):
         raise ValueError(LOST_ZEROS)
+    zip_code = parse_identifier(text)
+    if _SHORT_ZIP.fullmatch(zip_code):
+        return zip_code.zfill(5 if len(zip_code) < 5 else 9)
     return zip_code
 
 

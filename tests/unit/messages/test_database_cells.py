@@ -6,8 +6,9 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from messages.errors import Invalid
-from messages.sheets.cells import LOST_ZEROS, DateParser, parse_boolean
+from messages.sheets.cells import DateParser, parse_boolean
 from messages.sheets.column_map import parse_column_map
+from messages.sheets.sheet import RowReader
 from messages.sheets.tables import ACCOUNTS, DISPENSERS, LICENSES, REVIEWS
 from messages.values.amounts import normalize_amount
 
@@ -74,12 +75,17 @@ def test_an_identifier_from_a_column_of_decimals(sheet, column, number):
     assert sheet.readers[column](f"{number}.0") == number
 
 
-@pytest.mark.parametrize(
-    ("sheet", "column", "text"), [(DISPENSERS, "ncpdp", "712349.0"), (REVIEWS, "patient.zip", "6103.0")]
-)
-def test_a_decimal_does_not_hide_lost_zeros(sheet, column, text):
-    with pytest.raises(ValueError, match=LOST_ZEROS):
-        sheet.readers[column](text)
+@pytest.mark.parametrize(("text", "zip_code"), [("6103.0", "06103"), ("601.0", "00601"), ("61031234.0", "061031234")])
+def test_a_zip_code_from_a_column_of_decimals_regains_its_zeros(text, zip_code):
+    assert REVIEWS.readers["patient.zip"](text) == zip_code
+
+
+@pytest.mark.parametrize(("text", "ncpdp"), [("712340.0", "0712340"), ("712349.0", None), ("0.0", None)])
+def test_an_ncpdp_number_from_a_column_of_decimals_does_not_reject_its_row(text, ncpdp):
+    cells = {"dea": "FE1234563", "name": "Example Pharmacy", "dispenser_kind": "pharmacy", "ncpdp": text}
+    reader = RowReader(DISPENSERS, DISPENSERS.columns, DateParser())
+    row, warnings = reader.read_with_warnings([cells.get(name, "") for name in DISPENSERS.header])
+    assert (row.ncpdp, len(warnings)) == (ncpdp, 0 if ncpdp else 1)
 
 
 def test_the_truth_values_of_postgresql():
