@@ -8,7 +8,7 @@ from decimal import Decimal, InvalidOperation
 from typing import Final
 
 from handlers.drugs.amounts import format_strength
-from handlers.drugs.derived_fields import complete_drug
+from handlers.drugs.derived_fields import complete_drug, find_drug_substances
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import load_mme_factors, parse_ingredient_strengths
 from handlers.drugs.ndc_codes import normalize_package_or_product_code
@@ -41,11 +41,18 @@ def apply_strengths(
     for ndc, drug in drugs.items():
         product = monitored_drugs.get(_get_product_code(ndc))
         if new_composition := _choose_composition(ndc, drug, product, strengths):
-            composition = _merge_compositions(drug.composition, new_composition)
-            # Without ``amounts``, everything that depends on the composition is derived again.
-            listed_drugs.append(complete_drug(replace(drug, composition=composition, amounts=None)))
+            listed_drugs.append(_apply_composition(drug, new_composition))
     unmatched_ndcs = strengths.keys() - drugs.keys() - set(map(_get_product_code, drugs))
     return listed_drugs, sorted(unmatched_ndcs)
+
+
+def _apply_composition(drug: Drug, new: Composition) -> Drug:
+    """Return the drug with a row of the table applied."""
+    # Without ``amounts``, everything that depends on the composition is derived again.
+    changed = complete_drug(replace(drug, composition=_merge_compositions(drug.composition, new), amounts=None))
+    # If a mixture's other strengths are unknown, its new composition has only the opioid. It still contains its sedative.
+    has_same_opioid = any(substance.name == new.ingredient for substance in find_drug_substances(drug))
+    return replace(changed, is_sedative=True) if drug.is_sedative and has_same_opioid else changed
 
 
 def _get_product_code(ndc: str) -> str:

@@ -267,6 +267,21 @@ def test_a_loaded_strength_keeps_the_sedative_of_a_mixture():
     assert (changed.is_sedative, changed.schedule, daily_dose(changed, "60", "01", 30).mme) == (True, "III", 9)
 
 
+@pytest.mark.parametrize(
+    ("listed", "is_sedative"),
+    [
+        (entry("butalbital/aspirin/caffeine/codeine", "", "capsule", "III"), True),
+        (entry(form="capsule", schedule="III", name="Butalbital with codeine"), True),
+        (entry("butalbital", "50 mg", "capsule", "III"), False),  # The entry had the wrong drug.
+    ],
+)
+def test_a_mixture_without_strengths_stays_a_sedative(listed, is_sedative):
+    (changed,), _ = apply_strengths({listed.ndc: complete_drug(listed)}, {listed.ndc: Composition("codeine", "30 mg")})
+    assert (changed.is_sedative, daily_dose(changed, "60", "01", 30).mme) == (is_sedative, 9)
+    (repeated,), _ = apply_strengths({listed.ndc: changed}, {listed.ndc: Composition("codeine", "15 mg")})
+    assert repeated.is_sedative == is_sedative
+
+
 def test_damaged_cells_never_make_a_scheduled_product_harmless():
     chance = random.Random(1308)
     scheduled = [ndc for ndc, row in ROWS.items() if row["DEASCHEDULE"]]
