@@ -22,6 +22,8 @@ COLUMNS: Final = ("ndc", "ingredient", "strength")
 STRENGTHS: Final = Layout("a table of strengths", required=COLUMNS)
 _MIN_STRENGTH: Final = Decimal("0.000001")
 _MAX_STRENGTH: Final = Decimal(1_000_000)
+_DECIMALS_MAX: Final = 9
+"""``read_strength`` understands no more. A spreadsheet writes 10 mg in 15 mL as 0.666666666666667."""
 
 
 def parse_strengths_table(table: Table, *, ndc_digits: int = NDC_DIGITS) -> dict[str, Composition]:
@@ -49,7 +51,7 @@ def apply_strengths(
 def _apply_composition(drug: Drug, new: Composition) -> Drug:
     """Return the drug with a row of the table applied."""
     # Without ``amounts``, everything that depends on the composition is derived again.
-    changed = complete_drug(replace(drug, composition=_merge_compositions(drug.composition, new), amounts=None))
+    changed = complete_drug(replace(drug, composition=_merge_compositions(drug, new), amounts=None))
     # If a mixture's other strengths are unknown, its new composition has only the opioid. It still contains its sedative.
     has_same_opioid = any(substance.name == new.ingredient for substance in find_drug_substances(drug))
     return replace(changed, is_sedative=True) if drug.is_sedative and has_same_opioid else changed
@@ -83,10 +85,12 @@ def _has_own_strength(package: Drug, product: Drug | None) -> bool:
     return product is not None and package.composition.strength not in ("", product.composition.strength)
 
 
-def _merge_compositions(old: Composition, new: Composition) -> Composition:
+def _merge_compositions(drug: Drug, new: Composition) -> Composition:
     """Return the new composition, but keep the label's wording (``10/325 mg``) if it means the same amount of the same opioid."""
+    old = drug.composition
     old_opioid, _, _ = old.ingredient.partition("/")
-    if old_opioid == new.ingredient and _has_same_amount(old, new):
+    is_old_usable = bool(complete_drug(drug).amounts)  # A syrup's "1 mg" is not, because it lacks the volume.
+    if is_old_usable and old_opioid == new.ingredient and _has_same_amount(old, new):
         return old
     strength = new.strength
     # The table gives a bare number of milligrams. For a liquid, that is the amount in one milliliter.
@@ -149,7 +153,9 @@ def _parse_strength(text: str) -> Decimal | None:
         is_in_range = _MIN_STRENGTH <= strength <= _MAX_STRENGTH  # raises for NaN
     except InvalidOperation:
         return None
-    return strength if is_in_range else None
+    if not is_in_range:
+        return None
+    return round(strength, _DECIMALS_MAX).normalize()
 
 
 def _build_error(line: int, column: str, text: str) -> Invalid:

@@ -19,6 +19,7 @@ from handlers.drugs.ndc_codes import normalize_labeler_code, normalize_package_o
 from handlers.drugs.strengths import apply_strengths
 from handlers.drugs.table import DrugFiles
 from handlers.drugs.unknown_drugs import unknown_drugs
+from handlers.program.dates import format_count
 from messages.errors import Permanent, PmpError, Transient
 from messages.values.date_display import format_date
 from messages.values.identifiers import normalize_ndc
@@ -311,6 +312,12 @@ async def strengths(
         print_notice(
             f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
             f"(the first is {unknown_ndcs[0]}). Run `pmp drugs load`, and then run this command again."
+        )
+    if unusable_ndcs := sorted(drug.ndc for drug in updated_drugs if not drug.amounts):
+        print_notice(
+            f"warning: The new strength of {format_count(len(unusable_ndcs), 'drug')} is implausible, so no dose can be "
+            f"calculated (the first is {unusable_ndcs[0]}). Enter milligrams per mL for a liquid, and micrograms per hour "
+            "for a patch."
         )
     if json:
         print_json({"loaded": len(new_strengths) - len(unknown_ndcs), "not_loaded": unknown_ndcs})

@@ -136,6 +136,21 @@ def test_strengths_reach_products_and_packages_and_unknown_drugs_are_named(pmp, 
 
 
 @pytest.mark.parametrize(
+    ("listed", "strength", "is_usable"), [("", "0.666666666666667", True), ("1 mg", "1", True), ("", "10", False)]
+)
+def test_a_strength_gives_a_dose_or_a_warning(pmp, tmp_path, listed, strength, is_usable):
+    (tmp_path / "drugs.csv").write_text(
+        "ndc,name,schedule,class,monitoring,for_animals,ingredient,strength,form\n"
+        f"999010001,Syrup,II,opioid,over_48_hours,yes,hydrocodone,{listed},syrup\n"
+    )
+    (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n999010001,hydrocodone,{strength}\n")
+    pmp("drugs", "load", "drugs.csv")
+    code, _, err = pmp("strengths", "strengths.csv")
+    amounts = json.loads(pmp("drugs", "show", "99901000101", "--json")[1])["amounts"]
+    assert (code, bool(amounts), "999010001" not in err) == (0, is_usable, is_usable)
+
+
+@pytest.mark.parametrize(
     ("line", "column"),
     [
         ("12,morphine,5", "ndc"),
