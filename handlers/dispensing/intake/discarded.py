@@ -225,7 +225,12 @@ def _describe(message: Message | None, submission: ParsedSubmission, file_name: 
 async def _address(context: AnyContext, request: FollowUp, affected: _Affected, contact: str) -> FollowUp:
     """Turn to the sender, or else to its pharmacies. The administrators must call those who cannot be emailed."""
     sender = context.envelope.sender
-    if recipients := await find_recipients(context, sender, contact):
+    # Someone who now serves only other pharmacies could not do what the email asks.
+    has_left = bool(contact) and any(
+        contact not in map(normalize_address, pharmacy.contacts) for pharmacy in affected.pharmacies
+    )
+    recipients = () if has_left else await find_recipients(context, sender, contact)
+    if recipients:
         return request._replace(recipients=recipients)
     if contact:  # No other contact is emailed about a person's upload.
         names = [_name_pharmacy(pharmacy) for pharmacy in affected.pharmacies]
