@@ -125,7 +125,10 @@ async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq:
     for row in rows:
         awaited = read_awaited_change(json.loads(row["awaited_change"]))
         error = _Error(row["no"], row["reported_on"], row["created_at"] or "", awaited)
-        for number in _list_meant_numbers(row["prescription_number"] or awaited.substitute_number):
+        numbers = _list_meant_numbers(row["prescription_number"] or awaited.substitute_number)
+        if awaited.substitute_number and awaited.status == "void":
+            numbers.add(_build_void_number(awaited.quantity))
+        for number in numbers:
             key = (row["dispenser"], number, row["filled_on"], row["fill_number"], row["partial_fill"])
             errors[_build_pattern(row["sender"], *key)].append(error)
     return errors
@@ -168,3 +171,10 @@ def _list_under_substitute_numbers(records: Sequence[tuple[str, ...]]) -> Iterat
         record = ArrivedRecord(*fields)
         if number := record.substitute_number:
             yield index, record._replace(prescription_number=number)
+        elif record.status == "void":
+            yield index, record._replace(prescription_number=_build_void_number(record.quantity))
+
+
+def _build_void_number(quantity: str) -> str:
+    """Return the substitute number of a void that has only its key, as the portal's form sends it."""
+    return digest_text(f"void {quantity}")

@@ -52,6 +52,18 @@ CASES = {
     "tab in the number": ([], [fill(2, number="RX\t2")], [[fill(2, number="RX3")]], [NEW]),
     "missing number": (NEIGHBORS, [fill(2, DSP02="")], [NEIGHBORS], [NEW]),
     "missing number and invalid birth date": ([], [fill(2, DSP02="", PAT18="none")], [[fill(3)]], [NEW]),
+    "void without a number": (
+        [NEW, *NEIGHBORS],
+        [fill(2, status="02", DSP02="")],
+        [[NEW], [fill(2, number="RX4", status="02", DSP08=NERVE)]],
+        [VOID],
+    ),
+    "void without a number, and then with only its key": (
+        [NEW],
+        [fill(2, status="02", DSP02="")],
+        [[fill(3, status="02", PAT18="", DSP08="")], [fill(2, number="RX3", status="02", PAT18="", DSP09="60")]],
+        [fill(2, status="02", PAT18="", DSP08="")],
+    ),
     "overlong number": ([], [fill(2, number="RX2" + "X" * 200)], [[fill(2, number="RX3")]], [NEW]),
 }
 
