@@ -6,8 +6,9 @@ A *result* is a status report as JSON, as it is stored and sent in the reply.
 
 from __future__ import annotations
 
-from collections.abc import Collection, Mapping, Sequence
-from typing import Any
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import replace
+from typing import Any, Final
 
 from pydantic import JsonValue
 
@@ -20,10 +21,15 @@ from handlers.dispensing.feedback._report_parts import restrict_report
 from handlers.dispensing.feedback.report_recipients import find_report_recipients
 from handlers.dispensing.registry.contact_access import ContactAdvice
 from handlers.outcomes import Done, Refuse
-from messages.asap.report import FileReport, Form, PharmacyCounts
+from messages.asap.report import REVIEW_TEXT, FileReport, Form, PharmacyCounts
 from messages.asap.severities import CHECKS
 from messages.asap.validation_errors import Fault, pharmacy_label, sanitize_identifier
 from store.dispensing.dispensations import Counts
+
+_ZERO_REPORT_IN_DOUBT: Final = "A zero report in this file was rejected, and we cannot show here whether it was yours."
+_REVIEW_IN_DOUBT: Final = "Some fills in this file need a review, and we cannot show here whether they include yours."
+_VOID_UNMATCHED: Final = "At least one of your voids matched no record."
+_SEE_EMAIL: Final = "Please check the emailed status report, or ask the sender of the file."
 
 
 def build_result(report: FileReport, counts: Sequence[Counts]) -> dict[str, JsonValue]:
@@ -61,7 +67,47 @@ def restrict_result(result: Mapping[str, Any], numbers: Collection[str]) -> dict
     zero_reports = min(zero_reports, result["zero_reports"] - result["zero_reports_in_error"])
     rejected_voids = _count_rejected_voids(full_report, own_pharmacies)
     own_report = restrict_report(full_report, own_indexes, zero_reports=zero_reports, rejected_voids=rejected_voids)
+    if len(full_report.faults) < full_report.faults_total:
+        return _describe_part_of_truncated(result, own_report, own_pharmacies)
     return own_report.as_json() | {"pharmacies": own_pharmacies}
+
+
+def _describe_part_of_truncated(
+    result: Mapping[str, Any], own_report: FileReport, own_pharmacies: list[Any]
+) -> dict[str, JsonValue]:
+    """Return a part of a stored result that lacks some faults, and does not say whose they are.
+
+    For example, one pharmacy's 100 errors leave no room for the error in another's zero report.
+    """
+    text, remarks = own_report.text, []
+    own_zero_reports = sum(not pharmacy["total"] for pharmacy in own_pharmacies)
+    # Errors displace warnings, so a list with a warning has all errors.
+    may_omit_errors = all(fault["severity"] != "warning" for fault in result["faults"])
+    rejected = result["zero_reports_in_error"]
+    if may_omit_errors and own_zero_reports and rejected and not own_report.zero_reports_in_error:
+        if rejected == result["zero_reports"]:
+            own_report = replace(own_report, zero_reports=own_zero_reports, zero_reports_in_error=own_zero_reports)
+            text = own_report.text
+        else:
+            text = replace(own_report, zero_reports=0).text  # It must not call the zero report accepted.
+            remarks.append(_ZERO_REPORT_IN_DOUBT)
+    remarks += _describe_omitted_warnings(result, own_report, own_pharmacies)
+    if remarks:
+        text = " ".join([text, *remarks, _SEE_EMAIL]).lstrip()
+    return own_report.as_json() | {"pharmacies": own_pharmacies, "text": text}
+
+
+def _describe_omitted_warnings(
+    result: Mapping[str, Any], own_report: FileReport, own_pharmacies: Sequence[Mapping[str, Any]]
+) -> Iterator[str]:
+    """Yield what the counts reveal about unlisted warnings that patient reports may be wrong."""
+    lists_unmatched = any(fault.check == UNKNOWN_VOIDED.base_check for fault in own_report.faults)
+    if any(own["voids_not_found"] for own in own_pharmacies) and not lists_unmatched:
+        yield _VOID_UNMATCHED
+    # A warning about a revision or a void is not always counted in ``with_warnings``.
+    may_have_warnings = any(own["with_warnings"] or own["stored"] < own["valid"] for own in own_pharmacies)
+    if may_have_warnings and result.get("text", "").startswith(REVIEW_TEXT) and not own_report.needs_review:
+        yield _REVIEW_IN_DOUBT
 
 
 def _count_rejected_voids(report: FileReport, pharmacies: Sequence[Mapping[str, Any]]) -> int:

@@ -18,6 +18,7 @@ from tests.unit.handlers.bench import HandlerBench
 SECOND = PHARMACY | {"PHA01": "1245319599", "PHA02": "", "PHA03": "AS1234563"}
 THIRD = PHARMACY | {"PHA01": "1679576722", "PHA02": "", "PHA03": "BB5851197"}
 ZERO = Dispensing({"PAT07": "REPORT", "PAT08": "ZERO", "DSP05": "20260612"})
+FUTURE_ZERO = Dispensing({**ZERO.values, "DSP05": "20260714"})
 
 
 async def register_chain(bench: HandlerBench) -> None:
@@ -53,8 +54,7 @@ async def test_a_rejected_zero_report_is_not_hidden_by_another_pharmacy_s_record
 
 async def test_a_rejected_zero_report_is_not_hidden_by_the_same_pharmacy_s_records(bench: HandlerBench) -> None:
     await register_chain(bench)
-    future_zero = Dispensing({**ZERO.values, "DSP05": "20260714"})
-    blocks = [(PHARMACY, [dispensing("1"), future_zero]), (THIRD, [dispensing("2")])]
+    blocks = [(PHARMACY, [dispensing("1"), FUTURE_ZERO]), (THIRD, [dispensing("2")])]
     await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
     assert last_email_to(bench, "north").subject.startswith("Action needed: your zero report was rejected")
     assert last_email_to(bench, "south").subject.startswith("Your record was accepted")
@@ -82,6 +82,46 @@ async def test_an_unlisted_void_counts_like_a_listed_one(bench: HandlerBench, se
     blocks = [(PHARMACY, [dispensing("1", "02")]), (THIRD, [dispensing("2", "02")])]
     report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
     assert restrict_result(report, ["BB5851197"])["status"] == status
+
+
+@pytest.mark.parametrize(
+    ("second", "third", "status", "text"),
+    [
+        (dispensing("2"), FUTURE_ZERO, "refused", "The zero report was rejected."),
+        (ZERO, FUTURE_ZERO, "accepted", "A zero report in this file was rejected, and we cannot show here whether"),
+        (ZERO, ZERO, "accepted", "The zero report was accepted."),
+        (FUTURE_ZERO, dispensing("3"), "accepted", "The record was accepted."),
+    ],
+)
+async def test_other_errors_do_not_hide_a_rejected_zero_report(
+    bench: HandlerBench, second: Dispensing, third: Dispensing, status: str, text: str
+) -> None:
+    await register_chain(bench)
+    bench.programme = replace(bench.programme, policy=Policy(faults_listed_max=1))
+    blocks = [(PHARMACY, [dispensing(number, DSP09="0") for number in "89"]), (SECOND, [second]), (THIRD, [third])]
+    part = restrict_result(await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks)), ["BB5851197"])
+    assert part["status"] == status
+    assert str(part["text"]).startswith(text)
+
+
+async def test_other_errors_do_not_hide_that_a_fill_may_need_a_review(bench: HandlerBench) -> None:
+    await register_chain(bench)
+    bench.programme = replace(bench.programme, policy=Policy(faults_listed_max=1))
+    twice = [dispensing("3"), dispensing("3", DSP09="7")]
+    blocks = [(PHARMACY, [dispensing("1", DSP09="0")]), (SECOND, [dispensing("2")]), (THIRD, twice)]
+    report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    assert last_email_to(bench, "south").subject.startswith("Review needed")
+    assert "Some fills in this file need a review" in str(restrict_result(report, ["BB5851197"])["text"])
+    assert restrict_result(report, ["AS1234563"])["text"] == "The record was accepted."
+
+
+async def test_other_errors_do_not_hide_an_unmatched_void(bench: HandlerBench) -> None:
+    await register_chain(bench)
+    bench.programme = replace(bench.programme, policy=Policy(faults_listed_max=1))
+    blocks = [(PHARMACY, [dispensing("1", DSP09="0")]), (THIRD, [dispensing("2", "02")])]
+    report = await hand_in(bench, write_transaction("4.2B", "T1", CREATED, blocks))
+    assert "your voids matched no record" in str(restrict_result(report, ["BB5851197"])["text"])
+    assert "void" not in str(restrict_result(report, ["AB1234563"])["text"])
 
 
 async def test_a_repeated_void_is_not_called_a_rejected_zero_report(bench: HandlerBench) -> None:
