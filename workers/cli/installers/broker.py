@@ -118,7 +118,7 @@ async def _warn_of_journal_only_messages(management: Management, topology: Plan)
     if queues := ", ".join(sorted({binding.queue for binding in bindings})):
         print_notice(
             f"warning: A queue or binding was missing, so only the journal has the recent messages for {queues}. "
-            "To bring them back, stop all processes afterward and run `pmp recover`."
+            "To bring them back, let the workers empty the queues afterward, stop all processes and run `pmp recover`."
         )
 
 
