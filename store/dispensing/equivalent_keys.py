@@ -59,10 +59,15 @@ async def list_other_spellings(
 async def load_active_equivalents(
     tx: Transaction, keys: Sequence[RecordKey]
 ) -> defaultdict[RecordKey, dict[RecordKey, EquivalentRecord]]:
-    """Return for each of these keys the active records with an equivalent one, by their stored keys."""
+    """Return for each of these keys the active records with an equivalent one, by their stored keys.
+
+    A key with a record of its own has none, unless that record was imported and has moved to another of the pharmacy's numbers.
+    """
+    found = await _load_equivalents(tx, keys)
+    keys_in_use = {key for key, record in found if _build_stored_key(record, key) == key}
     equivalents = defaultdict[RecordKey, dict[RecordKey, EquivalentRecord]](dict)
-    for key, record in await _load_equivalents(tx, keys):
-        if record.state == "active":
+    for key, record in found:
+        if record.state == "active" and key not in keys_in_use:
             equivalents[key][_build_stored_key(record, key)] = record
     return equivalents
 

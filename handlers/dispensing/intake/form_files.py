@@ -97,7 +97,7 @@ async def _report_conflicts(
     keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
     last_versions = await dispensations.lock_last_versions(tx, keys)
     active_keys: set[RecordKey] = {key for key, version in last_versions.items() if version.is_active}
-    equivalents = await load_active_equivalents(tx, list(keys.difference(last_versions)))
+    equivalents = await load_active_equivalents(tx, list(keys.difference(active_keys)))
     active_keys.update(*equivalents.values())
 
     for run, targets in zip(submission.runs, targets_by_run, strict=True):

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from messages.dispensation import DispensationRecordSubmitted
+from messages.dispensation import DispensationFileUploaded, DispensationRecordSubmitted
 from messages.import_ import ImportFills
 from tests.helpers.databases import rows
 from tests.helpers.pharmacy_files import (
@@ -66,10 +66,43 @@ async def test_a_revision_and_a_void_change_the_record_under_its_stored_key(benc
     assert await rows(bench.store, query) == [(DEA, stored_number, "voided", 20)]
 
 
-async def test_a_single_void_with_leading_zeros_finds_an_imported_fill(bench):
+async def import_fill(bench):
     segments = [segment.strip() for segment in file("OLD", dispensing("50001")).decode().split("~")]
     row = "~".join(segment for segment in segments if segment[:3] in ("PHA", "PAT", "DSP", "PRE"))
     await bench.send(ImportFills(version="4.2B", separator="*", terminator="~", rows=(row,)))
+
+
+async def send_form(bench, *statuses):
+    content = file("F", *(dispensing("50001", status, DSP10="5") for status in statuses))
+    upload = DispensationFileUploaded(contact="pharmacy@example.org", content=content, is_from_form=True)
+    return (await bench.send(upload)).result["status"]
+
+
+@pytest.mark.parametrize(
+    ("statuses", "result", "numbers"),
+    [
+        (["00"], "refused", [NPI]),
+        (["01"], "accepted", [NPI]),
+        (["02"], "accepted", []),
+        (["02", "00"], "accepted", [DEA]),
+    ],
+)
+async def test_a_form_finds_an_imported_fill_that_has_moved_to_another_number(bench, statuses, result, numbers):
+    await import_fill(bench)
+    await submit(bench, "50001", pharmacy=BY_NPI)
+    assert await send_form(bench, *statuses) == result
+    assert await active_keys(bench) == [(number, "50001") for number in numbers]
+
+
+async def test_a_form_cannot_correct_the_voided_copy_of_a_fill_reported_twice(bench):
+    await submit(bench, "50001")
+    await submit(bench, "50001", pharmacy=BY_NPI)
+    await submit(bench, "50001", "02")
+    assert await send_form(bench, "02", "00") == "refused"
+
+
+async def test_a_single_void_with_leading_zeros_finds_an_imported_fill(bench):
+    await import_fill(bench)
     void = json_record("0050001", status="void", dispenser={"npi": NPI})
     outcome = await bench.send(DispensationRecordSubmitted.model_validate_json(json.dumps(void)))
     assert outcome.result == {"verdict": "voided"}
