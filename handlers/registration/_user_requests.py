@@ -110,7 +110,10 @@ def _check_same_person(form: Applicant, approved: Applicant) -> None:
 
 def _check_own_dea_number(form: Applicant, approved: Applicant) -> None:
     if claims_institution_number(form, approved):
-        text = "belongs to your institution. Enter your own DEA number, or add the suffix that the institution assigned to you"
+        text = (
+            "is on file as your institution's. Enter your own DEA number, or add the suffix that the institution assigned to "
+            "you. If this number is your own, ask the program office to correct your account"
+        )
         error = FieldFault(field="applicant.dea_number", code="not_valid", text=text)
         raise Refuse("form_invalid", "The form contains invalid values (rule 3).", field=error.field, faults=(error,))
 

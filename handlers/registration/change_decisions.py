@@ -110,8 +110,8 @@ async def _check_own_dea_number(context: _DecisionContext, account: Account, req
     approved = await load_approved_registration(context, account)
     if claims_institution_number(requested_form, approved.applicant):
         text = (
-            "The requested DEA number belongs to the user's institution. Please reject this request, and ask for one with "
-            "the user's own number or suffix (rule 3)."
+            "The requested DEA number is on file as that of the user's institution. Please reject this request, and ask for "
+            "one with the user's own number or suffix. If this number is the user's own, correct the account first (rule 3)."
         )
         raise Refuse("not_ready", text, field="change_id")
 

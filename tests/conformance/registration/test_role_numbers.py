@@ -29,6 +29,17 @@ async def test_a_graduate_keeps_the_hospitals_number_only_with_a_suffix(office, 
     assert reply.code == code
 
 
+async def test_a_graduate_whose_own_number_is_on_file_as_the_hospitals_is_told_the_way_out(office):
+    number = FORM["dea_number"]
+    await correct(office, "resident", institution_dea_number=number)
+    (fault,) = (await ask(office, "resident", PRESCRIBER, **FORM)).faults
+    assert "correct your account" in fault.text
+    await correct(office, "resident", dea_number=number)
+    await ask(office, "resident", PRESCRIBER, **FORM)
+    assert (await approve(office, "resident")).code is None
+    assert await office.store.read(lambda tx: prescriber_numbers.find_dea_holders(tx, [number])) == {number: "resident"}
+
+
 async def test_a_pending_request_for_the_hospitals_number_cannot_be_approved(office):
     await correct(office, "resident", institution_dea_number=HOSPITAL)
     await ask(office, "resident", PRESCRIBER, **FORM)
