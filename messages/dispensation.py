@@ -144,7 +144,8 @@ class DispensationZeroReported(Message):
     report covers only the period's missing days, and is rejected if there are none.
 
     To cover exactly the days that a user has confirmed, send them in ``missing_periods``. The zero report is then rejected if
-    one of them is no longer missing. With an empty list, it covers the whole period or nothing.
+    one of them is no longer missing. With an empty list, it covers the whole period, and is rejected if that period has a
+    prescription.
     """
 
     after_failover = "submission"

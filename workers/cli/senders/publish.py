@@ -51,8 +51,8 @@ async def publish(
 ) -> int:
     """Publish one message. The command returns after RabbitMQ has stored the message.
 
-    Passwords and tokens may be in plain text. The command then encrypts them, for which it needs the site's sealing key
-    and database. It does not publish an invalid message of a type that has such a secret.
+    Passwords and tokens may be in plain text. The command encrypts them, which requires the site's sealing key and
+    database. If a message with such fields is invalid, it is not published, because a secret could stay unencrypted.
 
     Exit code 1: the status of the reply is not "accepted".
     """
