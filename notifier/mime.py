@@ -124,7 +124,7 @@ def shorten_subject(subject: str) -> str:
 
 
 def wrap_text(text: str) -> str:
-    """Return the text in lines of at most 76 columns. The lines of a list entry are indented. Links are never broken."""
+    """Wrap the text at 76 columns. The lines of a list entry are indented. Words and links are never broken."""
     lines: list[str] = []
     for line in text.split("\n"):
         line = line.rstrip()  # noqa: PLW2901 - the same line, trimmed

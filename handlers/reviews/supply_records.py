@@ -204,7 +204,7 @@ def find_report_date(row: Row, zone: tzinfo = UTC) -> date:
 
 
 def read_reported_schedules(record: PatientRecord, text: str, fields: Original, drug_table: DrugLookup) -> set[str]:
-    """Return the schedules that the pharmacy reported for products that the drug table lacks (DSP34, CDI06)."""
+    """Return the schedules that the pharmacy reported for the fill (DSP34), and for ingredients that the table lacks (CDI06)."""
     codes = {fields("DSP34")}
     for ndc, ingredient in zip(record.products, read_ingredients(text), strict=False):
         if ndc not in drug_table:
