@@ -7,7 +7,7 @@ from dataclasses import replace
 from decimal import Decimal, InvalidOperation
 from typing import Final
 
-from handlers.drugs.amounts import format_strength
+from handlers.drugs.amounts import format_strength, read_strength
 from handlers.drugs.derived_fields import complete_drug, find_drug_substances
 from handlers.drugs.forms import infer_quantity_unit
 from handlers.drugs.ingredients import load_mme_factors, parse_ingredient_strengths
@@ -94,9 +94,16 @@ def _merge_compositions(drug: Drug, new: Composition) -> Composition:
         return old
     strength = new.strength
     # The table gives a bare number of milligrams. For a liquid, that is the amount in one milliliter.
-    if infer_quantity_unit(old.form) == "mL" and strength.endswith("mg"):
+    if _is_liquid(old) and strength.endswith("mg"):
         strength += "/mL"
     return _keep_sedative_mixture(old, Composition(new.ingredient, strength, old.form))
+
+
+def _is_liquid(composition: Composition) -> bool:
+    """Return whether a drug is counted in milliliters. If its form is missing or says only "injection", its strength tells."""
+    if unit := infer_quantity_unit(composition.form):
+        return unit == "mL"
+    return any(strength.of == "mL" for strength in read_strength(composition.strength))
 
 
 def _keep_sedative_mixture(old: Composition, new: Composition) -> Composition:

@@ -282,6 +282,21 @@ def test_a_mixture_without_strengths_stays_a_sedative(listed, is_sedative):
     assert repeated.is_sedative == is_sedative
 
 
+@pytest.mark.parametrize(
+    ("old", "form", "new", "mme"),
+    [
+        ("10 mg/5 mL", "", "4 mg/mL", 40),
+        ("2 mg/mL", "injection", "4 mg/mL", None),
+        ("2 mg/mL", "tablet", "4 mg", None),
+        ("2 mg", "", "4 mg", None),
+    ],
+)
+def test_a_loaded_strength_stays_per_milliliter_if_the_form_does_not_show_a_liquid(old, form, new, mme):
+    listed = complete_drug(entry("morphine", old, form, "II"))
+    (changed,), _ = apply_strengths({listed.ndc: listed}, {listed.ndc: Composition("morphine", "4 mg")})
+    assert (changed.composition.strength, daily_dose(changed, "300", "02", 30).mme) == (new, mme)
+
+
 def test_damaged_cells_never_make_a_scheduled_product_harmless():
     chance = random.Random(1308)
     scheduled = [ndc for ndc, row in ROWS.items() if row["DEASCHEDULE"]]
