@@ -143,9 +143,8 @@ class DispensationZeroReported(Message):
     who must be a contact for the pharmacy. If ``is_from_form`` is true and the period has a prescription on file, the zero
     report covers only the period's missing days, and is rejected if there are none.
 
-    To cover exactly the days that a user has confirmed, send them in ``missing_periods``. The zero report is then rejected if
-    one of them is no longer missing. With an empty list, it covers the whole period, and is rejected if that period has a
-    prescription.
+    To cover only the unreported days that a user selected, list them in ``missing_periods``. If one has since been
+    reported, the zero report is rejected. An empty list means the whole period, which must have no prescription on file.
     """
 
     after_failover = "submission"

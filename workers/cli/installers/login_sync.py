@@ -35,9 +35,9 @@ _NEEDS_PERSON: frozenset[Cause] = frozenset({"lost", "unknown"})
 async def sync(*, why: ReasonOption, dry_run: DryRun = False, json: AsJson = False) -> int:
     """Restore the pharmacies' logins in RabbitMQ from the database, with their current passwords.
 
-    Run this after you replace RabbitMQ or import its definitions. It also deletes the logins that were removed since
-    the definitions were exported, and names those whose password has changed. It never changes a user that
-    `pmp publishers add` did not create.
+    Run this after you replace RabbitMQ or import its definitions. If old definitions brought back a removed login or an
+    outdated password, the command corrects that and names the login. It changes only users that `pmp publishers add`
+    created.
 
     Exit code 1: some logins need your attention.
     """
