@@ -135,6 +135,23 @@ def test_strengths_reach_products_and_packages_and_unknown_drugs_are_named(pmp, 
         assert contains in pmp("drugs", "show", ndc)[1]
 
 
+def test_reverting_undoes_what_a_mistyped_strength_implied(pmp, tmp_path):
+    (tmp_path / "drugs.csv").write_text(
+        "ndc,name,schedule,class,monitoring,for_animals,ingredient,strength,form\n"
+        "999010001,Plain,II,opioid,over_48_hours,yes,,,tablet\n"
+    )
+
+    def load(strength):
+        (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n999010001,oxycodone,{strength}\n")
+        pmp("drugs", "load", "drugs.csv")
+        pmp("strengths", "strengths.csv")
+        return pmp("drugs", "show", "99901000101")[1]
+
+    assert "oxycodone 50 mg ER tablet" in load(50)
+    pmp("drugs", "revert", "999010001")
+    assert "oxycodone 5 mg tablet" in load(5)
+
+
 @pytest.mark.parametrize(
     ("listed", "strength", "is_usable"), [("", "0.666666666666667", True), ("1 mg", "1", True), ("", "10", False)]
 )
