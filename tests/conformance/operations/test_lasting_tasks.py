@@ -8,6 +8,7 @@ import store as store_package
 from messages.account import AccountCorrected, AccountDeactivated, AccountProfileChanged
 from messages.approval import ApprovalFollowedUp
 from messages.patient import NamedPatient, PatientAlertPosted, PatientAlertWithdrawn
+from tests.conformance.operations.alert_causes import fail
 from tests.helpers.databases import change
 from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, OTHER_ADMINISTRATOR, Inboxes
@@ -16,6 +17,7 @@ from tests.helpers.people import open_account
 pytestmark = pytest.mark.long
 
 SEARCHES, ALERTS, NAMES = "Unusual search activity", "Patient alerts to review", "Name changes to confirm"
+DEAD_LETTERS = "Messages that could not be processed"
 
 
 @pytest.fixture
@@ -69,6 +71,28 @@ async def test_a_task_that_is_done_returns_only_with_a_new_event(site, title):
     await cause(site, title)
     assert await is_listed(site, title)
     assert len(await read_rows(site, title)) == 1
+
+
+async def test_a_task_that_has_lost_its_latest_event_can_be_marked_as_done_again(site):
+    for _ in range(2):
+        await site.bench.store.write(lambda tx: fail(tx, 1, site.bench.now))
+        await site.next_morning()
+    await mark_as_done(site, DEAD_LETTERS)
+    await change(site.bench.store, "DELETE FROM dead_letters WHERE no = (SELECT max(no) FROM dead_letters)")
+    assert await is_listed(site, DEAD_LETTERS, days=31)
+    await mark_as_done(site, DEAD_LETTERS)
+    assert not await is_listed(site, DEAD_LETTERS)
+
+
+async def test_a_page_that_was_opened_earlier_brings_back_no_task(site):
+    await site.bench.store.write(lambda tx: fail(tx, 1, site.bench.now))
+    (earlier_row,) = await read_rows(site, DEAD_LETTERS)
+    await site.next_morning()
+    await site.bench.store.write(lambda tx: fail(tx, 1, site.bench.now))
+    await mark_as_done(site, DEAD_LETTERS)
+    tasks = (earlier_row.task.model_dump(),)
+    await site.do(ApprovalFollowedUp(section="dead-letters", tasks=tasks, administrator=ADMINISTRATOR))
+    assert not await read_rows(site, DEAD_LETTERS)
 
 
 async def test_searches_of_several_days_are_added_up_until_they_are_done(site):
