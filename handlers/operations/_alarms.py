@@ -44,12 +44,15 @@ async def update_alarms(context: Context) -> None:
     grace_ends_at = find_grace_end(snapshot.status, context.now)
 
     for alert in urgent_alerts:
+        due_at = grace_ends_at if alert.name in SOLVED_BY_STARTING else None
         if alert.name not in emailed_names:
-            due_at = grace_ends_at if alert.name in SOLVED_BY_STARTING else None
             await change(context, partial(_begin_alarm, alert=alert, due_at=due_at))
-        elif alert.sources:
+        elif alert.sources and due_at is None:  # A further source waits for the site to start too.
+            is_awaiting_checks = alert.name in awaiting_checks
+            if is_awaiting_checks and await alarms.load_sources(context.tx, alert.name) is None:
+                continue  # An earlier release's email also covers the machines that have yet to report again.
             # Machines whose clocks differ also disagree on which reports about clocks are recent.
-            has_all_sources = alert.name not in awaiting_checks and alert.name != _CLOCK_WRONG
+            has_all_sources = not is_awaiting_checks and alert.name != _CLOCK_WRONG
             await _follow_sources(context, alert, has_all_sources=has_all_sources)
 
     if snapshot.is_resuming:

@@ -46,11 +46,15 @@ def check_consumers(site: CheckInput) -> Iterator[OperatorAlert]:
 def list_abandoned_queues(status: Status, pauses: Sequence[Pause]) -> set[str]:
     """Return the queues that ``nobody_consumes`` is about.
 
-    Workers that stop together have different last heartbeats, so this includes the queues that the alert is about to name.
+    Workers that stop together have different last heartbeats, so this includes the queues that were last consumed up to a
+    minute after those that the alert names.
     """
-    if is_failing(status, "clock_wrong") or not _list_idle_queues(status, pauses, longer_than=PROCESS_GONE_AFTER):
+    named = _list_idle_queues(status, pauses, longer_than=PROCESS_GONE_AFTER)
+    if is_failing(status, "clock_wrong") or not named:
         return set()
-    return set(_list_idle_queues(status, pauses, longer_than=PROCESS_GONE_AFTER / 2))
+    consumed_at = _find_last_consumption(_list_workers(status))
+    shortest_idle_time = status.seen_at - max(consumed_at[queue] for queue in named)
+    return set(_list_idle_queues(status, pauses, longer_than=shortest_idle_time - PROCESS_GONE_AFTER / 2))
 
 
 def list_unchecked_queues(status: Status, pauses: Sequence[Pause]) -> set[str]:

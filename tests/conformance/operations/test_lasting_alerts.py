@@ -446,6 +446,44 @@ async def test_workers_whose_last_heartbeats_differ_cause_one_email(site):
     assert await site.list_emails("nobody_consumes") == ["now"]
 
 
+async def test_restarting_the_workers_repeats_no_email_about_a_queue(site):
+    for minutes in (0, 1.5, 0):
+        site.checks = [partial(beat, files=3, account=minutes)]
+        await site.run()
+    assert await site.list_emails("nobody_consumes") == ["now"]
+
+
+@pytest.mark.parametrize(("idle_minutes", "emails"), [(0, ["now"]), (3, ["now", "now"])])
+async def test_a_starting_site_delays_the_email_about_a_further_queue(site, idle_minutes, emails):
+    site.checks = [partial(beat, files=3, account=0)]
+    await site.run()
+    site.has_worker = False
+    await site.restart(downtime=3 * MINUTE)
+    assert await site.list_emails("nobody_consumes") == ["now"]
+
+    site.has_worker = True
+    site.checks = [partial(beat, files=3, account=idle_minutes)]
+    await site.run(6)
+    assert await site.list_emails("nobody_consumes") == emails
+
+
+async def test_machines_that_report_in_turn_after_an_upgrade_repeat_no_email(site):
+    for host in ("app1:1", "app2:1"):
+        await checked("disk_full", "temporary", host)(site)
+    await site.run(2)
+    await change(site.store, "DELETE FROM alarm_sources")  # The previous release stored none.
+    await site.restart(downtime=3 * MINUTE)
+    site.checks.pop()
+    await site.run()
+    await checked("disk_full", "temporary", "app2:1")(site)
+    await site.run(3)
+    assert await site.list_emails("disk_full") == ["now"]
+
+    await checked("disk_full", "mail")(site)
+    await site.run(2)
+    assert await site.list_emails("disk_full") == ["now", "now"]
+
+
 async def test_a_failed_submission_is_not_resolved_by_many_more(site):
     await site.store.write(lambda tx: fail(tx, 1))
     await change(site.store, "UPDATE inbox SET kind = 'dispensation.file_submitted', hold = 'failed'")
