@@ -60,11 +60,14 @@ def _blocks_own_email(alert: OperatorAlert) -> bool:
 
 def _list_sources(snapshot: Snapshot, policy: Policy) -> dict[str, set[str]]:
     """Return what is failing, by the name of its alert."""
+    last_check = snapshot.status.proof
     return {
         **alert_checks.list_sources(snapshot.status),
         # Overdue registrations can last for months, and must not hide that a new list is on hold.
         "licenses_unconfirmed": {alert.about for alert in snapshot.needs if alert.name == "licenses_unconfirmed"},
         "nobody_consumes": alert_checks.list_abandoned_queues(snapshot.status, snapshot.pauses),
+        # The email about an overdue integrity check must not hide the errors that the check then finds.
+        "proof_failed": {"errors" if last_check and last_check.faults else "overdue"},
         "sweep_missed": _list_overdue_sources(snapshot, policy),
         # These two are the relay's services, under the names by which an operator pauses them.
         "events_stand_still": {"publish"},

@@ -484,6 +484,15 @@ async def test_machines_that_report_in_turn_after_an_upgrade_repeat_no_email(sit
     assert await site.list_emails("disk_full") == ["now", "now"]
 
 
+async def test_an_overdue_integrity_check_that_finds_errors_is_emailed_again(site):
+    await site.store.write(lambda tx: receive(tx, NOW - 2 * DAY))
+    await site.run(2)
+    for faults in (1, 2, 0):
+        await site.store.write(partial(integrity_checks.record, proof=IntegrityResult(site.now, faults)))
+        await site.run(2)
+    assert await site.list_emails("proof_failed") == ["now", "now", "over"]
+
+
 async def test_a_failed_submission_is_not_resolved_by_many_more(site):
     await site.store.write(lambda tx: fail(tx, 1))
     await change(site.store, "UPDATE inbox SET kind = 'dispensation.file_submitted', hold = 'failed'")
