@@ -64,7 +64,7 @@ def _list_sources(snapshot: Snapshot, policy: Policy) -> dict[str, set[str]]:
     return {
         **alert_checks.list_sources(snapshot.status),
         # Overdue registrations can last for months, and must not hide that a new list is on hold.
-        "licenses_unconfirmed": {alert.about for alert in snapshot.needs if alert.name == "licenses_unconfirmed"},
+        "licenses_unconfirmed": _list_license_stages(snapshot),
         "nobody_consumes": alert_checks.list_abandoned_queues(snapshot.status, snapshot.pauses),
         # The email about an overdue integrity check must not hide the errors that the check then finds.
         "proof_failed": {"errors" if last_check and last_check.faults else "overdue"},
@@ -73,6 +73,10 @@ def _list_sources(snapshot: Snapshot, policy: Policy) -> dict[str, set[str]]:
         "events_stand_still": {"publish"},
         "retries_overdue": {"waiting"},
     }
+
+
+def _list_license_stages(snapshot: Snapshot) -> set[str]:
+    return {alert.about for alert in snapshot.needs if alert.name == "licenses_unconfirmed"}
 
 
 def _list_overdue_sources(snapshot: Snapshot, policy: Policy) -> set[str]:
@@ -90,6 +94,8 @@ async def _list_hidden_sources(context: Context, snapshot: Snapshot, name: str) 
     emailed_sources = await alarms.load_sources(context.tx, name) or frozenset()
     if name == "sweep_missed":
         return emailed_sources & alert_checks.list_unfinished_sweeps(snapshot.status, context.policy)
+    if name == "licenses_unconfirmed" and "held" in _list_license_stages(snapshot):
+        return emailed_sources  # Overdue registrations are not checked while a list is on hold.
     unchecked = {pause.part for pause in snapshot.pauses}
     if name == "nobody_consumes":
         unchecked = alert_checks.list_unchecked_queues(snapshot.status, snapshot.pauses)

@@ -507,7 +507,7 @@ async def test_a_failed_submission_is_not_resolved_by_many_more(site):
 
 
 async def test_a_license_list_on_hold_is_emailed_beside_overdue_registrations(site, monkeypatch):
-    for stage in ("overdue", "overdue", "held", "held"):
+    for stage in ("overdue", "overdue", "held", "held", "overdue"):
         alert = OperatorAlert("licenses_unconfirmed", "now", "Text", "Detail.", "pmp status", about=stage)
         monkeypatch.setattr("handlers.operations.license_lists.find_alert", AsyncMock(return_value=alert))
         await site.run()
