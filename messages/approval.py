@@ -93,10 +93,13 @@ class ApprovalDocumentJudged(FromAdministrator):
 class ApprovalAdministratorDecided(FromAdministrator):
     """Approves or rejects a registration, or sends the applicant a question. Administrators only (rule 6).
 
-    ``form_version`` is the version of the form that the administrator reviewed. The registration cannot be approved if the form
-    has changed since then. Set ``numbers_confirmed`` to true to confirm that an NPI or DEA number belongs to this applicant,
-    even though it appears on a closed account under a different name (rule 3). ``agency_confirmed`` is the agency whose roster
-    includes the applicant's email address. It replaces the agency on the form (rule 8).
+    Set ``form_version`` to the version that the administrator reviewed. The approval is rejected if the form has changed since.
+
+    Set ``numbers_confirmed`` to true to confirm that an NPI or DEA number belongs to this applicant, even though it appears
+    on a closed account under a different name (rule 3).
+
+    If an investigator's agency has a different name on its staff list than on the form, set ``agency_confirmed`` to the
+    listed name, which replaces the form's (rule 8).
     """
 
     refusals = codes("form_changed", "not_ready", "number_in_use", "numbers_not_confirmed")

@@ -140,11 +140,13 @@ class DispensationZeroReported(Message):
     """Submits a zero report for a period in which a pharmacy dispensed no reportable drugs (rule 42).
 
     The period runs from ``from_on`` through ``to_on``, inclusive. A portal sets ``contact`` to the email address of the user,
-    who must be a contact for the pharmacy. If ``is_from_form`` is true and the period has a prescription on file, the zero
-    report covers only the period's missing days, and is rejected if there are none.
+    who must be a contact for the pharmacy.
 
-    To cover only the unreported days that a user selected, list them in ``missing_periods``. If one has since been
-    reported, the zero report is rejected. An empty list means the whole period, which must have no prescription on file.
+    By default, the zero report covers the whole period. To cover only some days, list them in ``missing_periods``. The report
+    is rejected if any listed day is already reported or has rejected or unprocessed records.
+
+    Two options check the period for prescriptions. With an empty ``missing_periods``, a prescription rejects the report. With
+    ``is_from_form`` and no list, a prescription limits the report to the unreported days, or rejects it if none remain.
     """
 
     after_failover = "submission"

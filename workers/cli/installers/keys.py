@@ -177,9 +177,9 @@ def _format_key_id(use: key_uses.KeyUse) -> str:
 async def retire(key_id: Annotated[str, Parameter(help="The ID of an older sealing key.")], /) -> int:
     """Print the settings with an old sealing key removed. This command does not change anything.
 
-    Before you run it, wait until portals have used the newer key for 7 days, because messages in RabbitMQ's queues and
-    journal are not checked. If stored patient reports need the old key, the output includes a PMP_REPORT_KEYS that
-    keeps them readable.
+    First wait until portals have used the newer key for 7 days, because the command cannot see whether messages in
+    RabbitMQ's queues or journal need the old key. If stored patient reports need it, the output also sets
+    PMP_REPORT_KEYS to keep them readable.
 
     Exit code 1: dead letters, deferred messages, unsent emails or MFA secrets still depend on the key.
     """

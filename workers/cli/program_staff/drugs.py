@@ -302,8 +302,9 @@ async def strengths(
     Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
     The FDA's directory already includes strengths.
 
-    A strength that is too high can also make a drug extended-release or Schedule II. To undo that, run
-    `pmp drugs revert NDC`, and load the drug table again, before you load the right strength.
+    A drug's release type and schedule are partly inferred from its strength, so a mistakenly high strength can mark it
+    as extended-release or Schedule II. To undo that, run `pmp drugs revert NDC`, then `pmp drugs load`, and then this
+    command with the right strength.
     """
     settings = load_site_settings()
     new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
