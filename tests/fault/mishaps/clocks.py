@@ -2,7 +2,7 @@
 
 from datetime import timedelta
 
-from tests.fault.mishaps.stage import Alert, Calm, Mishap, settled
+from tests.fault.mishaps.stage import Alert, Calm, Mishap, running, settled
 from tests.helpers.site import until
 
 
@@ -45,6 +45,13 @@ async def _starts_years_ahead(stage):
     await _starts_once(_to_a_late_hour_in_two_years(stage), sweeps=True)(stage)
 
 
+async def _running_in_the_afternoon(stage):
+    """Before dawn, the wrong clock would begin the jobs of the day before this new site's first, and leave some overdue."""
+    now = stage.now()
+    await stage.later((now.replace(hour=20, minute=0) - now) % timedelta(days=1))
+    await running(stage)
+
+
 MISHAPS = (
     Mishap(
         "a heartbeat from the future, and then no worker",
@@ -58,5 +65,10 @@ MISHAPS = (
         Alert("clock_wrong", "Scheduled jobs have run for"),
         repair=_confirm_the_clock,
     ),
-    Mishap("one start with the clock five hours behind", _starts_once(timedelta(hours=-5)), Calm()),
+    Mishap(
+        "one start with the clock five hours behind",
+        _starts_once(timedelta(hours=-5)),
+        Calm(),
+        before=_running_in_the_afternoon,
+    ),
 )
