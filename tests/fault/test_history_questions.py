@@ -14,10 +14,10 @@ from handlers.secrets import SealingKey, Vault
 from messages.answer import Answer
 from messages.history import AnswerKey, Criteria, HistoryRequested
 from messages.history_report import HistoryAnswer
-from tests.helpers.live_folder import read_files
+from tests.helpers.live_folder import find_data_folder, read_files
 from tests.helpers.people import open_account
 from tests.helpers.records import bring, know_drugs, record
-from tests.helpers.servers import ask_management, local_rabbitmq
+from tests.helpers.servers import local_rabbitmq
 from tests.helpers.site import SubprocessSite
 from workers import factory
 from workers.client import Publisher
@@ -102,7 +102,7 @@ async def test_scenario_13(site: SubprocessSite, rabbitmq: Broker) -> None:
         await HistoryClient(careless, "D0").request(ROBIN.model_copy(update={"last_name": "Plainfeather"}))
     left = {table: repr(site.counted.rows(f"SELECT * FROM {table}")).encode() for table in MESSAGE_TABLES}
     left["log"] = site.log().encode()
-    left["broker"] = b"".join(_files_of(rabbitmq))
+    left["broker"] = b"".join(content for _, content in read_files(await find_data_folder(rabbitmq)))
     for place, content in left.items():
         words = (b"WRENFEATHER",) if place == "broker" else (b"WRENFEATHER", b"OXYCODONE", b"1980-01-01")
         assert not [word for word in words if word in content.upper()], place
@@ -111,9 +111,3 @@ async def test_scenario_13(site: SubprocessSite, rabbitmq: Broker) -> None:
 
 def _sealing_key(site: SubprocessSite) -> SealingKey:
     return Vault(site.settings().private_keys()).sealing_key
-
-
-def _files_of(broker: Broker) -> list[bytes]:
-    """Return the contents of all files in the broker's data folder."""
-    (node,) = json.loads(ask_management(broker, "GET", "/api/nodes"))
-    return [content for _, content in read_files(node["db_dir"])]

@@ -11,7 +11,6 @@ import re
 from collections.abc import Iterator
 from datetime import UTC, datetime
 from pathlib import Path
-from urllib.request import Request, urlopen
 
 import pytest
 
@@ -30,7 +29,7 @@ from messages.answer import Answer
 from messages.envelope import JSON
 from messages.message import Message
 from tests.helpers.databases import sqlite_with_tables
-from tests.helpers.live_folder import read_files
+from tests.helpers.live_folder import find_data_folder, read_files
 from tests.helpers.site import SEALING_KEY, SubprocessSite, site_on, until
 from tests.unit.handlers.bench import PASSWORD, HandlerBench
 from workers.client import Publisher, new_message_id
@@ -47,22 +46,6 @@ def own_broker(say: Say) -> Iterator[Broker]:
     """Start a private node, because the test searches its data folder."""
     with run_private_server("private-rabbitmq", say) as node:
         yield Broker(node.facts["amqp"], node.facts["management"], node.how, node)
-
-
-async def _data_folder(broker: Broker) -> Path:
-    """Return the folder of the node. The management API knows it some time after the start."""
-    assert broker.management_url is not None
-    scheme, _, rest = broker.management_url.partition("://")
-    credentials, _, host = rest.rpartition("@")
-    ask = Request(f"{scheme}://{host}/api/nodes")
-    ask.add_header("Authorization", f"Basic {base64.b64encode(credentials.encode()).decode()}")
-
-    def output() -> str:
-        with urlopen(ask, timeout=10) as answer:
-            return str(json.load(answer)[0].get("db_dir", ""))
-
-    await until(lambda: bool(output()), "the node tells its data folder", seconds=60)
-    return Path(output())
 
 
 def _holding(folder: Path, needle: str, *, but: str = "no-such-suffix") -> list[str]:
@@ -121,7 +104,7 @@ async def test_rule_38_no_secret_stands_in_clear(own_broker: Broker, tmp_path: P
     try:
         async with Publisher(url, app_id="portal") as publisher:
             secrets = await _journey(site, Portal(publisher))
-        data = await _data_folder(own_broker)
+        data = await find_data_folder(own_broker)
     finally:
         await site.stop_all()
     await asyncio.to_thread(own_broker.stop)  # the files stand still while they are searched
