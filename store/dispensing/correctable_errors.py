@@ -19,6 +19,8 @@ from typing import Final, NamedTuple
 from messages.asap.values import IDENTIFIER_CHARS_MAX
 from store.contract import Transaction
 from store.dispensing.awaited_changes import AwaitedChange, Change, digest_text, drop_undone, read_awaited_change
+from store.dispensing.equivalent_keys import load_voided_equivalents
+from store.fill_rows import RecordKey
 
 _ANY: Final = ""
 _Pattern = tuple[str, ...]
@@ -71,6 +73,8 @@ class _Error(NamedTuple):
 async def find_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *, seq: int) -> list[int]:
     """Return the row numbers of the open errors that these records of the message ``seq`` correct."""
     errors = await _load_errors(tx, records, seq)
+    if any(error.awaited.substitute_number for group in errors.values() for error in group):
+        records = await _complete_voids(tx, [ArrivedRecord(*fields) for fields in records])
     arrivals: dict[_Pattern, list[ArrivedRecord]] = defaultdict(list)
     for index, pattern in _match(records, errors):
         arrivals[pattern].append(ArrivedRecord(*records[index]))
@@ -78,6 +82,26 @@ async def find_corrected(tx: Transaction, records: Sequence[tuple[str, ...]], *,
     for pattern, matching in arrivals.items():
         corrected.update(_select_corrected(errors[pattern], matching))
     return sorted(corrected)
+
+
+async def _complete_voids(tx: Transaction, records: Sequence[ArrivedRecord]) -> list[ArrivedRecord]:
+    """Give each accepted void with only its key, as the portal's form sends it, the birth date and drug of its record."""
+    keys = {
+        index: _read_key(record)
+        for index, record in enumerate(records)
+        if record.status == "void" and record.text and not record.substitute_number
+    }
+    voided = await load_voided_equivalents(tx, list(keys.values()))
+    completed = list(records)
+    for index, key in keys.items():
+        if stored := voided.get(key):
+            completed[index] = records[index]._replace(born_on=stored.patient_born_on, product_id=stored.product_id)
+    return completed
+
+
+def _read_key(record: ArrivedRecord) -> RecordKey:
+    fill_number, partial_fill = int(record.fill_number), int(record.partial_fill)
+    return record.dispenser, record.prescription_number, record.filled_on, fill_number, record.quantity, partial_fill
 
 
 def _select_corrected(errors: Sequence[_Error], records: Sequence[ArrivedRecord]) -> list[int]:
@@ -125,10 +149,7 @@ async def _load_errors(tx: Transaction, records: Sequence[tuple[str, ...]], seq:
     for row in rows:
         awaited = read_awaited_change(json.loads(row["awaited_change"]))
         error = _Error(row["no"], row["reported_on"], row["created_at"] or "", awaited)
-        numbers = _list_meant_numbers(row["prescription_number"] or awaited.substitute_number)
-        if awaited.substitute_number and awaited.status == "void":
-            numbers.add(_build_void_number(awaited.quantity))
-        for number in numbers:
+        for number in _list_meant_numbers(row["prescription_number"] or awaited.substitute_number):
             key = (row["dispenser"], number, row["filled_on"], row["fill_number"], row["partial_fill"])
             errors[_build_pattern(row["sender"], *key)].append(error)
     return errors
@@ -171,10 +192,3 @@ def _list_under_substitute_numbers(records: Sequence[tuple[str, ...]]) -> Iterat
         record = ArrivedRecord(*fields)
         if number := record.substitute_number:
             yield index, record._replace(prescription_number=number)
-        elif record.status == "void":
-            yield index, record._replace(prescription_number=_build_void_number(record.quantity))
-
-
-def _build_void_number(quantity: str) -> str:
-    """Return the substitute number of a void that has only its key, as the portal's form sends it."""
-    return digest_text(f"void {quantity}")

@@ -34,6 +34,8 @@ class EquivalentRecord:
     """The patient's last name, which a void may leave empty."""
     patient_born_on: str
     """The patient's date of birth, which a void may leave empty."""
+    product_id: str = ""
+    """The drug's code, which a void may leave empty."""
 
 
 async def load_equivalent_keys(tx: Transaction, keys: Sequence[RecordKey]) -> dict[RecordKey, list[RecordKey]]:
@@ -70,6 +72,16 @@ async def load_active_equivalents(
         if record.state == "active" and key not in keys_in_use:
             equivalents[key][_build_stored_key(record, key)] = record
     return equivalents
+
+
+async def load_voided_equivalents(tx: Transaction, keys: Sequence[RecordKey]) -> dict[RecordKey, EquivalentRecord]:
+    """Return the record that a void with each of these keys has removed. One with the key itself takes precedence."""
+    voided: dict[RecordKey, EquivalentRecord] = {}
+    for key, record in await _load_equivalents(tx, keys):
+        is_own = _build_stored_key(record, key) == key
+        if record.state == "voided" and record.patient_born_on and (is_own or key not in voided):
+            voided[key] = record
+    return voided
 
 
 def _build_stored_key(record: EquivalentRecord, equivalent_key: RecordKey) -> RecordKey:

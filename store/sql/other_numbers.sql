@@ -37,7 +37,8 @@ SELECT number, dispenser FROM dispenser_numbers WHERE number {in texts :numbers}
 -- Rule 49: The records of some fills under any registered number of the dispenser. Each item of the JSON list has a key, the
 -- list of its prescription number's spellings, and its own index. Records that another dispenser stored while it had one of
 -- those numbers are left out.
-SELECT asked.value ->> 7 AS asked_index, d.dispenser, d.prescription_number, d.state, d.patient_last_name, d.patient_born_on
+SELECT asked.value ->> 7 AS asked_index, d.dispenser, d.prescription_number, d.state, d.patient_last_name, d.patient_born_on,
+    d.product_id
 FROM json_each(:asked) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser IN (
     SELECT asked.value ->> 0
@@ -54,14 +55,14 @@ WHERE d.dispenser IN (
 
 -- name: equivalents postgres
 SELECT CAST(asked.value ->> 7 AS bigint) AS asked_index, d.dispenser, d.prescription_number, d.state, d.patient_last_name,
-    d.patient_born_on
+    d.patient_born_on, d.product_id
 FROM jsonb_array_elements(CAST(:asked AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
     SELECT asked.value ->> 0 AS number
     UNION ALL
     SELECT other.number FROM dispenser_numbers AS own CROSS JOIN dispenser_numbers AS other
     WHERE own.number = asked.value ->> 0 AND other.dispenser = own.dispenser AND other.number <> own.number
 ) AS pharmacy CROSS JOIN jsonb_array_elements_text(asked.value -> 6) AS spelling(number) CROSS JOIN LATERAL (
-    SELECT {fill_key}, state, patient_last_name, patient_born_on, seq FROM dispensations
+    SELECT {fill_key}, state, patient_last_name, patient_born_on, product_id, seq FROM dispensations
     WHERE dispenser = pharmacy.number AND prescription_number = spelling.number AND filled_on = asked.value ->> 2
       AND fill_number = CAST(asked.value ->> 3 AS bigint) AND quantity = asked.value ->> 4
       AND partial_fill = CAST(asked.value ->> 5 AS bigint) AND marks <> 'moved'

@@ -105,6 +105,16 @@ async def test_records_without_a_number_each_keep_their_error(month):
     assert await report_days(month) == [june(4)]
 
 
+@pytest.mark.parametrize(("number", "pharmacy"), [("3", {}), ("003", {}), ("3", {"PHA03": ""})])
+async def test_a_void_with_only_its_key_leaves_the_error_of_another_patients_void(month, number, pharmacy):
+    await month.send_file(2, NEW, fill(2, number="3", PAT18="19781002"))
+    await month.send_file(3, fill(2, status="02", DSP02=""))
+    await month.send_file(4, fill(2, status="02", DSP02="", PAT18="19781002"))
+    for mistyped_or_right, days in (("9", [june(3), june(4)]), (number, [june(3)])):
+        await month.send_file(5, fill(2, number=mistyped_or_right, status="02", PAT18="", DSP08=""), **pharmacy)
+        assert sorted(await report_days(month)) == days
+
+
 async def test_single_records_follow_the_same_rule(month):
     await month.send_file(2, NEW)
     await month.send_file(3, BAD_REVISION)
