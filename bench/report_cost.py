@@ -18,8 +18,9 @@ from datetime import timedelta
 from pathlib import Path
 from statistics import median
 
+from handlers.history.report import ReportRequest, build_report  # Every release has this path.
+
 from bench.installation import SESSIONS
-from handlers.history.contents.report import ReportRequest, build_report
 from handlers.secrets import held_messages
 from messages.dispensation import DispensationFileUploaded
 from messages.dispenser import DispenserRegistered
