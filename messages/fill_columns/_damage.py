@@ -20,9 +20,9 @@ from messages.fill_columns._columns import (
     INDEX,
     get_asap_type,
 )
+from messages.sheets.cells import SCIENTIFIC_NOTATION
 from messages.values.identifiers import NCPDP_LENGTH, is_digits
 
-_ROUNDED: Final = re.compile(r"[0-9][.,][0-9]+E\+[0-9]{2}")
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
 _LONG_NUMBER_INDEXES: Final = tuple(INDEX[column] for column in _LONG_NUMBERS)
 _FORMATTED_NUMBER: Final = re.compile(r"[0-9]+\.0|[1-9][0-9]{0,2}(,[0-9]{3})+")
@@ -64,7 +64,7 @@ def remove_formatting(number: str) -> str:
 def check_numbers(cells: Sequence[str], ndc_digits: int) -> None:
     """Raise ``WrongCell`` for a number that a spreadsheet has rounded or stripped of its leading zeros."""
     for index in _LONG_NUMBER_INDEXES:
-        if "E+" in cells[index] and _ROUNDED.fullmatch(cells[index]):
+        if "E+" in cells[index] and SCIENTIFIC_NOTATION.fullmatch(cells[index]):
             raise WrongCell(COLUMNS[index], f"a spreadsheet has rounded this number. {_REMEDY}")
 
     product_id = cells[INDEX["product_id"]]

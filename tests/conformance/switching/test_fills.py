@@ -251,6 +251,7 @@ async def test_damage_by_a_spreadsheet_is_named_and_a_dry_run_finds_the_same(on_
     damaged = [
         (OPIOID, "93005801"),
         (OPIOID, "9.3E+07"),
+        (OPIOID, "1E+10"),
         ("06103", "6103"),
         ("2/14/1980", "2/14/80"),
         ("Alder", "Al,der"),
@@ -260,10 +261,10 @@ async def test_damage_by_a_spreadsheet_is_named_and_a_dry_run_finds_the_same(on_
     )
     stored, _, refused = await on_sqlite.imports(table.replace("4,\n", "4,no\n"))
     assert [column[:21] for _, column in refused] == [
-        "product_id", "product_id", "patient.zip", "patient.date_of_birth", "The row has too many ",
+        "product_id", "product_id", "product_id", "patient.zip", "patient.date_of_birth", "The row has too many ",
     ]  # fmt: skip
     (batch,) = FillReader(ColumnMap(), Policy(), checks_rows=True).batches(on_sqlite.folder / "extract")
-    assert (stored, len(batch.origins), len(batch.refused)) == (1, 1, 5)
+    assert (stored, len(batch.origins), len(batch.refused)) == (1, 1, 6)
 
 
 async def test_a_row_of_a_workbook_may_end_before_a_mapped_column(on_sqlite):
