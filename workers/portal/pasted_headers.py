@@ -150,8 +150,9 @@ def _may_be_birth_date_of_another(labels: Sequence[str], columns: Columns) -> bo
     """Return whether a bare "DOB" follows another person's column, as in ``Patient | Guarantor | DOB``."""
     if _says_patient(labels[columns.born]):
         return False
-    labels_between = labels[min(columns.names) : columns.born]
-    return any(_OTHER_PERSON.search(label) for label in labels_between)
+    first_name_column = min(columns.names)
+    start = first_name_column if first_name_column < columns.born else 0
+    return any(_OTHER_PERSON.search(label) for label in labels[start : columns.born])
 
 
 def _may_be_name_of_another(labels: Sequence[str], columns: Columns, lines: Sequence[Line]) -> bool:

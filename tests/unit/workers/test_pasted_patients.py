@@ -49,6 +49,8 @@ def read(text, columns=None):
         "\ufeffSchedule for Tuesday\n\nTime,First Name,Middle,Last Name,Provider,D.O.B.\n9:30,Ana,Maria,Rivera,Lee,3.9.1971",
         'Provider\tPatient\tBirth date\tNote\n"Lee, Kim"\t"Rivera, Ana"\t3/9/1971 (55 y)\t"Two\nlines"',
         "Patient Name,DOB,Reason\nRivera, Ana,3/9/1971,Knee pain",
+        "DOB\tPatient\tGuarantor\n3/9/1971\tAna Rivera\tAl Wu",
+        "Guarantor\tPatient\tDOB\nAl Wu\tAna Rivera\t3/9/1971",
         "\tLast\tFirst\tDOB\n1\tRivera Jr.\tAna\t3/9/1971\n\tLast\tFirst\tDOB",
     ],
 )
@@ -65,6 +67,7 @@ def test_the_usual_forms_give_the_same_patient_without_a_question(text):
         ("Name\tPatient Nm\tDOB\nMaple, Dana\tRivera, Ana\t3/9/1971", (1,), 2, True),
         ("Patient\tName\tDOB\n4471\tAna Rivera\t3/9/1971", (1,), 2, False),
         ("Patient\tGuarantor\tDOB\nAna Rivera\tAl Wu\t3/9/1971", (0,), 2, False),
+        ("Guarantor\tDOB\tPatient\nAl Wu\t3/9/1971\tAna Rivera", (2,), 1, False),
         ("Patient\tDOB\tPhone\n1\tAna Rivera\t3/9/1971\t555", (1,), 2, False),
         ("Patient\tDOB\nRivera Ana M\t3/9/1971", (0,), 1, True),
         ("8:00 AM Rivera, Ana 3/9/1971 9/14/2024", (1, 2), 3, True),
