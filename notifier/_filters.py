@@ -22,7 +22,7 @@ def format_month_and_day(day: str | None) -> str:
 
 
 def without_weekday(day: str) -> str:
-    """Shorten "Tuesday, December 1, 2026" to "December 1, 2026", for lists and tables. Other text is unchanged."""
+    """Shorten "Tuesday, December 1, 2026" to "December 1, 2026", for lists and tables. A shorter date is unchanged."""
     parts = day.split(", ")
     return ", ".join(parts[1:]) if len(parts) == 3 else day
 

@@ -54,6 +54,6 @@ async def mark_merge_checked(tx: Transaction, no: int, rare_homes: Iterable[str]
 
 
 async def load_rare_homes(tx: Transaction, numbers: Iterable[int]) -> set[str] | None:
-    """Return what ``mark_merge_checked`` stored for these matches, or None if it was never called for one of them."""
+    """Return what ``mark_merge_checked`` stored for these matches, or None if it was called for none of them."""
     rows = [row for number in numbers for row in await tx.rows("proposals.rare_homes", no=number)]
     return {hashed for row in rows for hashed in json.loads(row["rare_homes"])} if rows else None

@@ -7,7 +7,7 @@ an address: ``rejections.py`` gets the refusals that might, and permanent ones w
 
 For example, the content of emails to A and B gets "550 5.7.1", and they are treated as refused. When C gets it too, the refusal
 is site-wide, and A and B become due again. An email that keeps being refused while others are accepted in between is eventually
-blamed after all.
+blamed after all, if the refusal is temporary or may concern its address.
 """
 
 from __future__ import annotations
