@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.feedback.failed_files import NAMED_RECORDS_MAX
-from handlers.dispensing.feedback.reports import list_record_errors, restrict_result
+from handlers.dispensing.feedback.stored_reports import list_record_errors, restrict_result
 from handlers.lists import owners
 from handlers.lists.reading import newest_first, row_to_model
 from messages.list import ListRequested, MissingRecord, OpenError, Submission

@@ -20,7 +20,8 @@ from handlers.context import AnyContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration, load_checks_and_registrations
-from handlers.dispensing.feedback.reports import build_outcome, build_result, mail_reports
+from handlers.dispensing.feedback.report_emails import mail_reports
+from handlers.dispensing.feedback.reports import build_outcome, build_result
 from handlers.dispensing.intake._file_voids import load_finished_void_report
 from handlers.dispensing.intake._resent_files import ResentFile
 from handlers.dispensing.intake._transaction_numbers import compare_with_earlier

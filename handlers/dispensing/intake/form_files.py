@@ -21,7 +21,8 @@ from handlers.dispensing.checks.register_checks import (
     PharmacyRegistration,
     load_checks_and_registrations,
 )
-from handlers.dispensing.feedback.reports import build_result, mail_reports
+from handlers.dispensing.feedback.report_emails import mail_reports
+from handlers.dispensing.feedback.reports import build_result
 from handlers.outcomes import Refuse
 from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
 from store.contract import Transaction

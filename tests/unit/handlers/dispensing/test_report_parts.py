@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.dispensing.feedback.reports import restrict_result
+from handlers.dispensing.feedback.stored_reports import restrict_result
 from handlers.program.policy import Policy
 from messages.asap.severities import Setting
 from notifier.render import Preview, build_preview

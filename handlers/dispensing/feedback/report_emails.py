@@ -1,4 +1,4 @@
-"""Choose the email that tells a recipient about a submission, and fill in its template variables (rules 46, 47)."""
+"""Email the status report of a submission: choose each recipient's notice, and fill in its variables (rules 46, 47)."""
 
 from __future__ import annotations
 
@@ -13,6 +13,7 @@ from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
 from handlers.dispensing.feedback._report_parts import restrict_report
+from handlers.dispensing.feedback.report_recipients import find_report_recipients
 from handlers.dispensing.registry.contact_access import ContactAdvice
 from handlers.program.dates import format_local_datetime
 from messages.asap.form_messages import format_form_error
@@ -27,8 +28,32 @@ _PHARMACIES_MAX: Final = 5000
 _Variables = dict[str, JsonValue]
 
 
+async def mail_reports(
+    context: HandlerContext[Any, Any],
+    read: ParsedSubmission,
+    checked: CheckedSubmission,
+    counts: Sequence[Counts],
+    *,
+    sources: Sequence[PharmacyRegistration],
+    file_name: str,
+    contact: str = "",
+) -> None:
+    """Email each recipient their part of the report on the parsed submission ``read`` (rules 46, 47).
+
+    ``counts`` says what became of each pharmacy's records, and ``sources`` has each one's entry in the register of
+    dispensers. ``contact`` is the person who uploaded the file, if any.
+    """
+    emails = _ReportEmails(context, read, checked, counts, sources, file_name)
+    recipients = await find_report_recipients(context, read, sources, uploader=contact)
+    # A sender's address in the settings is no pharmacy's contact, so its files need no query.
+    sender_address = context.programme.submitters.get(context.envelope.sender)
+    advice = await ContactAdvice.load(context, [address for address in recipients if address != sender_address])
+    for address, pharmacy_indexes in recipients.items():
+        emails.send(address, pharmacy_indexes, advice)
+
+
 @dataclass(frozen=True, slots=True)
-class ReportEmails:
+class _ReportEmails:
     """What the emails about one submission are made from. ``counts`` and ``registrations`` have an item for each pharmacy."""
 
     context: HandlerContext[Any, Any]
