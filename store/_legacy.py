@@ -59,7 +59,8 @@ from store.operations.waiting import find_last_reading, waiting_since
 from store.paging import SortColumn, paged
 from store.patients.blocking_keys import load_span_records
 from store.patients.identities import Identity
-from store.patients.proposals import Proposal, load_shared_prescriptions, read_proposal
+from store.patients.match_evidence import load_shared_prescriptions
+from store.patients.proposals import Proposal, read_proposal
 from store.patients.rekeying import _record
 from store.patients.rekeying import load_rekeying_records as rekeying_records_in
 from store.recovery.changes import Table, parse_lines

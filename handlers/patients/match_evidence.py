@@ -20,7 +20,7 @@ from handlers.patients.persons import load_patients
 from handlers.patients.search import resolve_patient_ids
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
-from store.patients import merge_checks, patients, proposals
+from store.patients import match_evidence, merge_checks, patients, proposals
 from store.patients.patients import SYSTEM, Decision
 from store.patients.proposals import Proposal
 from store.reviews import treatments
@@ -65,7 +65,7 @@ async def find_changed_matches(tx: Transaction, span: Span, new_people: Collecti
 
 
 async def _load_corrected_people(tx: Transaction, span: Span) -> set[KeyAndZip]:
-    replaced = [Person(*row) for row in await proposals.load_replaced_patients(tx, span)]
+    replaced = [Person(*row) for row in await match_evidence.load_replaced_patients(tx, span)]
     return {(patient_key(person), short_zip(person.zip)) for person in replaced}
 
 

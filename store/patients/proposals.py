@@ -1,7 +1,11 @@
 """Store possible patient matches and possible patient mix-ups, on which administrators decide (rules 117 to 119).
 
 Both are called proposals. A match says that two patients may be one person. A mix-up says that one patient's report may
-show two people.
+show two people. They share one table, in which a mix-up has no second patient.
+
+Evidence is stored as short texts, and their form tells their kind. A *witnessed* fact, which comes from a prescription or a
+user, has details after a colon: "one prescription: 4711 of pharmacy 7". The matching model's facts about a match have none:
+"same street". Its facts about a mix-up begin with "different", as in "different suffixes: 2 persons".
 """
 
 from __future__ import annotations
@@ -17,7 +21,6 @@ from store.fields import build_from_row
 from store.paging import SortColumn, paged
 from store.patients import patients
 from store.patients.patients import SYSTEM, Decision
-from store.reviews.spans import Span
 
 # "declined" means that an administrator rejected the proposal, and "told_apart" that a mix-up's records were separated.
 State = Literal["open", "merged", "declined", "told_apart", "ended"]
@@ -50,11 +53,11 @@ class Proposal:
     @property
     def is_mix(self) -> bool:
         """Return whether it is a possible mix-up: two people in one report."""
-        return not self.other_id
+        return self.other_id == _NO_OTHER_ID
 
     @property
     def is_models_mix_up(self) -> bool:
-        """Return whether it is a mix-up that only the matching model found, as in "different suffixes: 2 persons"."""
+        """Return whether it is a mix-up that only the matching model found."""
         return self.is_mix and all(fact.startswith("different ") for fact in self.evidence)
 
     @property
@@ -69,7 +72,6 @@ class Proposal:
 
 
 def _is_witnessed(fact: str) -> bool:
-    """Tell "one prescription: 4711 of pharmacy 7" from the model's "same street". Only the former kind has details."""
     return ":" in fact
 
 
@@ -104,7 +106,8 @@ async def propose_match(
     stored_evidence = {fact for proposal in existing for fact in proposal.evidence}
     all_evidence = stored_evidence.union(evidence)
     stored_text = existing[0].text if existing else ""
-    if all_evidence == stored_evidence and text in stored_text:
+    all_text = _append_text(stored_text, text)
+    if all_evidence == stored_evidence and all_text == stored_text:
         return
 
     first_id, second_id = _choose_stored_ids(patient_id, other_id, existing)
@@ -113,7 +116,7 @@ async def propose_match(
         patient_id=first_id,
         other_id=second_id,
         evidence=json.dumps(sorted(all_evidence)),
-        text=_append_text(stored_text, text),
+        text=all_text,
         found_at=format_db_timestamp(now),
     )
     if bits is not None:
@@ -214,25 +217,6 @@ async def load_ranked_page(
     return [read_proposal(row) for row in rows]
 
 
-async def confirm_merges(tx: Transaction, patient_ids: Collection[str], decision: Decision) -> None:
-    """Make the automatic merges among these IDs an administrator's decision."""
-    for match in await load_by_key_pairs(tx, patient_ids, patient_ids):
-        if match.has_automatic_merge and match.decided_by == SYSTEM:
-            await tx.run("proposals.confirm_merge", no=match.no, **_build_decision_columns(decision))
-
-
-async def end_merge(tx: Transaction, match: Proposal, evidence: Iterable[str], decision: Decision) -> None:
-    """End a match whose merge the system has undone. ``evidence`` replaces what the matching model found earlier."""
-    witnessed = [fact for fact in match.evidence if _is_witnessed(fact)]
-    stored_evidence = json.dumps(sorted({*evidence, *witnessed}))
-    await tx.run("proposals.end", no=match.no, evidence=stored_evidence, **_build_decision_columns(decision))
-
-
-async def withdraw_mix_up(tx: Transaction, no: int, decision: Decision) -> None:
-    """End a mix-up and forget its evidence, so that the same evidence would open it again."""
-    await tx.run("proposals.end", no=no, evidence="[]", **_build_decision_columns(decision))
-
-
 async def load_by_keys(tx: Transaction, keys: Iterable[str]) -> Sequence[Proposal]:
     """Return all proposals that name one of these ids, newest first."""
     rows = {row["no"]: row for key in keys for row in await tx.rows("proposals.of_key", patient_key=key)}
@@ -286,8 +270,21 @@ async def reopen_mix_up(tx: Transaction, patient_id: str, decision: Decision) ->
     await tx.run("proposals.decide_mix", patient_key=patient_id, state="open", **_build_decision_columns(decision))
 
 
+async def withdraw_mix_up(tx: Transaction, no: int, decision: Decision) -> None:
+    """End a mix-up and forget its evidence, so that the same evidence would open it again."""
+    await tx.run("proposals.end", no=no, evidence="[]", **_build_decision_columns(decision))
+
+
+async def end_key_proposals(tx: Transaction, key: str, state: State, decision: Decision) -> None:
+    """End the open proposals about a key, because it stands for other people now. Its mix-up, if any, gets ``state``."""
+    await tx.run("proposals.decide_mix", patient_key=key, state=state, **_build_decision_columns(decision))
+    for row in await tx.rows("proposals.of_key", patient_key=key):
+        if row["state"] == "open":
+            await end_match(tx, row["no"], decision)
+
+
 async def record_merge(
-    tx: Transaction, merged_ids: Iterable[str], into: str, keys: Iterable[str], decision: Decision
+    tx: Transaction, merged_ids: Collection[str], into: str, keys: Iterable[str], decision: Decision
 ) -> int:
     """Record that the patients in ``merged_ids`` were merged into the patient ``into``, who now has ``keys``.
 
@@ -299,32 +296,28 @@ async def record_merge(
         await tx.run("proposals.put_merged", patient_id=first_id, other_id=second_id, merge_seq=decision.seq, **columns)
     for key in keys:
         await tx.run("proposals.join", patient_key=key, merge_seq=decision.seq, **columns)
-    merged_proposals = await load_by_key_pairs(tx, [into], set(merged_ids))
+    merged_proposals = await load_by_key_pairs(tx, [into], merged_ids)
     return min(proposal.no for proposal in merged_proposals)
+
+
+async def confirm_merges(tx: Transaction, patient_ids: Collection[str], decision: Decision) -> None:
+    """Make the automatic merges among these IDs an administrator's decision."""
+    for match in await load_by_key_pairs(tx, patient_ids, patient_ids):
+        if match.has_automatic_merge and match.decided_by == SYSTEM:
+            await tx.run("proposals.confirm_merge", no=match.no, **_build_decision_columns(decision))
+
+
+async def end_merge(tx: Transaction, match: Proposal, evidence: Iterable[str], decision: Decision) -> None:
+    """End a match whose merge the system has undone. ``evidence`` replaces what the matching model found earlier."""
+    witnessed = [fact for fact in match.evidence if _is_witnessed(fact)]
+    stored_evidence = json.dumps(sorted({*evidence, *witnessed}))
+    await tx.run("proposals.end", no=match.no, evidence=stored_evidence, **_build_decision_columns(decision))
 
 
 async def record_unmerge(tx: Transaction, keys: Iterable[str], decision: Decision) -> None:
     """Record that the merges of these keys were undone. The proposals that led to them count as declined."""
     for key in keys:
         await tx.run("proposals.part", patient_key=key, **_build_decision_columns(decision))
-
-
-async def end_key_proposals(tx: Transaction, key: str, state: State, decision: Decision) -> None:
-    """End the open proposals about a key, because it stands for other people now. Its mix-up, if any, gets ``state``."""
-    await tx.run("proposals.decide_mix", patient_key=key, state=state, **_build_decision_columns(decision))
-    for row in await tx.rows("proposals.of_key", patient_key=key):
-        if row["state"] == "open":
-            await end_match(tx, row["no"], decision)
-
-
-async def load_shared_prescriptions(tx: Transaction, span: Span) -> Sequence[Row]:
-    """Return the prescriptions in a range of the record stream that were reported under two names or birth dates."""
-    return await tx.rows("proposals.shared_prescriptions", **span.parameters)
-
-
-async def load_replaced_patients(tx: Transaction, span: Span) -> Sequence[Row]:
-    """Return the patient columns of the records that a range of the record stream revised or voided, as they were before."""
-    return await tx.rows("proposals.replaced_patients", **span.parameters)
 
 
 def _build_decision_columns(decision: Decision) -> dict[str, str]:
