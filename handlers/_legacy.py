@@ -106,7 +106,8 @@ from store.accounts.accounts import Account
 from store.contract import Row, Transaction
 from store.dispensing import failed_files
 from store.dispensing.dispensations import Content
-from store.dispensing.dispensers import Dispenser, Period, Report
+from store.dispensing.dispenser_histories import Report
+from store.dispensing.dispensers import Dispenser, Period
 from store.dispensing.dispensers import Kind as DispenserKind
 from store.dispensing.drugs import PACKAGE_DIGITS, Composition, Drug
 from store.dispensing.registrants import Registrant

@@ -22,7 +22,8 @@ from store.accounts.delegates import RosterEntry
 from store.contract import Row, Transaction, Value, format_db_timestamp, parse_timestamp
 from store.dispensing.dispensation_history import RecordState, Version, VersionResult
 from store.dispensing.dispensations import withdraw_message
-from store.dispensing.dispensers import Dispenser, load_incomplete, load_submitter_contacts
+from store.dispensing.dispenser_histories import load_incomplete
+from store.dispensing.dispensers import Dispenser, load_submitter_contacts
 from store.dispensing.drugs import Drug, DrugEntry, _by_number, encode_entry, resolve_drug
 from store.dispensing.equivalent_keys import (
     EquivalentRecord,

@@ -11,7 +11,7 @@ from unittest.mock import patch
 
 from handlers.dispensing.days import coverage
 from handlers.program.policy import Policy
-from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.dispensers import DispenserHistory
 
 _WEEKS_COMPARED = (2, 4, 8, 13)
 _AVERAGE_FILLS = (0.5, 1, 2, 5, 10)
@@ -34,20 +34,20 @@ def main() -> None:
         print(f"{average:>13}", *(f"{52 * quiet_share * owed:>7.1f} / {owed:>4.0%}" for owed in owed_shares))
 
 
-def _make_pharmacy(average_fills: float, chance: Random) -> OverdueDispenser:
+def _make_pharmacy(average_fills: float, chance: Random) -> DispenserHistory:
     """Return an established pharmacy that has reported up to the Friday before ``_SATURDAY``."""
     fills = {_SATURDAY - timedelta(days=365): 1}
     for weeks in range(1, max(_WEEKS_COMPARED) + 1):
         if count := sum(chance.random() < average_fills / _PATIENTS for _ in range(_PATIENTS)):
             fills[_SATURDAY - timedelta(weeks=weeks)] = count
     friday = _SATURDAY - timedelta(days=1)
-    return OverdueDispenser(
+    return DispenserHistory(
         dispenser="", name="", kind="pharmacy", dea="", npi="", ncpdp="", contact_email="", contact_phone="",
         covered_to=friday, closed_on=None, zero_periods=(), exemptions=(), fills=fills,
     )  # fmt: skip
 
 
-def _measure_owed_share(pharmacies: list[OverdueDispenser], weeks: int) -> float:
+def _measure_owed_share(pharmacies: list[DispenserHistory], weeks: int) -> float:
     with patch.object(coverage, "WEEKS_COMPARED", weeks):
         owing = [pharmacy for pharmacy in pharmacies if coverage.find_missing_periods(pharmacy, _SATURDAY, _POLICY)]
     return len(owing) / len(pharmacies)

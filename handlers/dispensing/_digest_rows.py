@@ -19,7 +19,7 @@ from handlers.dispensing.days.volume import VolumeFall
 from handlers.program.dates import format_count
 from messages.values.date_display import format_date
 from store.dispensing import dispensers
-from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.dispensers import DispenserHistory
 from store.dispensing.submissions import AwaitingRegistration, RegisterRejections
 from store.dispensing.treatment_statuses import PossibleProgram
 
@@ -98,7 +98,7 @@ def describe_volume_fall(context: DigestContext, fall: VolumeFall, monday: date)
 
 
 def describe_call(
-    context: DigestContext, pharmacy: OverdueDispenser, problem: str, *, task: str = "", newest: str = ""
+    context: DigestContext, pharmacy: DispenserHistory, problem: str, *, task: str = "", newest: str = ""
 ) -> DigestEntry:
     """Return a task for which an administrator calls a pharmacy."""
     contact = _join(", ", pharmacy.contact_phone, pharmacy.contact_email)

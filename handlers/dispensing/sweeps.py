@@ -30,7 +30,7 @@ from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.secrets.held_messages import load_held_submissions
 from handlers.sweeps import change, daily, every, skipping_failure
 from store.dispensing import dispensers, unauthorized_submissions
-from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
+from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 
 
 @daily(DAILY_TIMES["error_reminders"])
@@ -88,7 +88,7 @@ async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
 async def _remind_of_missing_days(
     context: Context,
     dispenser: Dispenser,
-    history: OverdueDispenser,
+    history: DispenserHistory,
     postponed: Sequence[Period],
     rejected_on: date | None,
 ) -> None:
@@ -129,7 +129,7 @@ def _describe_overdue_dispenser(overdue: Overdue, rejected_on: date | None) -> d
 
 
 def _list_recipients(
-    context: Context, dispenser: Dispenser, history: OverdueDispenser, overdue: Overdue
+    context: Context, dispenser: Dispenser, history: DispenserHistory, overdue: Overdue
 ) -> Sequence[str]:
     """Return the dispenser's contacts, and also its submitters if they may have to send a lost file again."""
     addresses = list(dispenser.contacts)

@@ -23,8 +23,8 @@ from handlers.secrets.held_messages import list_owner_keys, load_held_submission
 from messages.list import MissingDays
 from messages.lists.pharmacies import ListedDrug, OwnPharmacy
 from store.contract import Row
-from store.dispensing import dispensers
-from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing import dispenser_histories, dispensers
+from store.dispensing.dispensers import Dispenser, DispenserHistory
 from store.dispensing.drugs import load_by_ndc
 from store.messaging import held_messages
 
@@ -49,7 +49,7 @@ async def pharmacies(context: AnyContext, _: Sequence[Row]) -> Sequence[OwnPharm
     rows: list[Row] = []
     for pharmacy in own_pharmacies:
         rows += await context.tx.rows("lists_dispensers.one", number=pharmacy.numbers[0])
-    statuses = await dispensers.read_with_periods(context.tx, rows)
+    statuses = await dispenser_histories.read_with_periods(context.tx, rows)
     held_times = await _load_held_times(context, address)
     return [
         await _describe_pharmacy(context, pharmacy, status, held_times, has_reported=bool(row["last_report_on"]))
@@ -67,7 +67,7 @@ async def _load_held_times(context: AnyContext, address: str) -> tuple[datetime,
 async def _describe_pharmacy(
     context: AnyContext,
     pharmacy: Dispenser,
-    status: OverdueDispenser,
+    status: DispenserHistory,
     held_times: tuple[datetime, ...],
     *,
     has_reported: bool,
@@ -92,7 +92,7 @@ async def _describe_pharmacy(
     )
 
 
-def _find_reported_days(status: OverdueDispenser, policy: Policy) -> _ReportedDays:
+def _find_reported_days(status: DispenserHistory, policy: Policy) -> _ReportedDays:
     skipped = find_missing_periods(status, status.covered_to, policy)
     if not skipped:
         return _ReportedDays(status.covered_to)
@@ -105,7 +105,7 @@ async def missing_days(context: AnyContext, rows: Sequence[Row]) -> Sequence[Mis
     # Nobody counts as late for a day whose submissions are still waiting in our own queue.
     processed_before = await find_unprocessed_day(context.tx, context.today, context.policy)
     distinct_rows = {row["dispenser"]: row for row in rows}  # A pharmacy has a row for each of its submitters.
-    histories = await dispensers.read_with_periods(context.tx, list(distinct_rows.values()))
+    histories = await dispenser_histories.read_with_periods(context.tx, list(distinct_rows.values()))
     held = await load_held_submissions(context.tx, context.programme.vault, [history.number for history in histories])
     postponed = await load_postponed_periods(context.tx, histories, held, context.today, context.policy)
     items = []

@@ -15,7 +15,7 @@ from handlers.digest import TASK_DAYS, DigestContext, DigestEntry
 from handlers.program.dates import format_count
 from messages.values.sentences import join_with_and
 from store.contract import format_db_timestamp
-from store.dispensing import contact_access, contact_changes, dispensers
+from store.dispensing import contact_access, contact_changes, dispenser_histories
 from store.messaging import bounces, forwarding_failures
 from store.messaging.bounces import FailingAddress
 
@@ -94,7 +94,7 @@ async def _describe_contact(context: DigestContext, failure: _Failure) -> Digest
     """Return a row that links to the first of the contact's pharmacies."""
     address = failure.address.address_key
     first_key, *other_keys = failure.dispenser_keys
-    pharmacy = (await dispensers.load_histories(context.tx, [first_key]))[first_key]
+    pharmacy = (await dispenser_histories.load_histories(context.tx, [first_key]))[first_key]
     name_in_text = "" if context.is_dashboard else pharmacy.name  # The Dashboard has the name in the link.
     text = ", ".join(filter(None, (name_in_text, pharmacy.contact_phone, failure.problem.text.format(address))))
     text += await _mention_pharmacies(context, other_keys)
@@ -151,7 +151,7 @@ async def _mention_pharmacies(context: DigestContext, keys: Collection[str]) -> 
     """Return the end of a row that names these dispensers, or an empty string if there are none."""
     if not keys:
         return ""
-    pharmacies = await dispensers.load_histories(context.tx, sorted(keys)[:_NAMED_PHARMACIES_MAX])
+    pharmacies = await dispenser_histories.load_histories(context.tx, sorted(keys)[:_NAMED_PHARMACIES_MAX])
     names = [
         f"{pharmacy.name} ({', '.join(filter(None, (pharmacy.number, pharmacy.contact_phone)))})"
         for _, pharmacy in sorted(pharmacies.items())

@@ -1,17 +1,17 @@
-"""Store the register of dispensers: who must report, through which senders, how far, and who is exempt (rules 40–43, 61).
+"""Store the register of dispensers: who must report, through which senders, and who is exempt (rules 40–43, 61).
 
 A dispenser can have three numbers (DEA, NPI and NCPDP), and keeps the one under which it was first registered as its
 key. A parameter named ``dispenser`` is that key, while ``number`` can be any of the three, or a former one.
 
 There are two views of a dispenser. ``Dispenser`` is its entry in the register, with which submissions are checked.
-``OverdueDispenser``, also called its *history*, has the days that it has reported, from which deadlines are computed.
+``DispenserHistory`` has the days that it has reported, from which deadlines are computed. ``dispenser_histories.py`` loads it.
 """
 
 from __future__ import annotations
 
 import json
 from collections import defaultdict
-from collections.abc import AsyncIterator, Collection, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date
 from functools import lru_cache
@@ -19,11 +19,10 @@ from typing import Final, Literal, NamedTuple
 
 from messages.message import normalize_address
 from store.contract import Row, Transaction, Value
-from store.dispensing import edited_values, number_holders, reported_days, reporting_gaps
+from store.dispensing import edited_values, number_holders
 from store.dispensing.number_holders import NumberHistory
 from store.dispensing.reporting_gaps import Gap
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
-from store.paging import SortColumn, paged
 
 Kind = Literal["pharmacy", "practitioner", "veterinarian"]
 Period = tuple[date, date]
@@ -74,7 +73,7 @@ class Dispenser:
     submitters: tuple[str, ...]
     """The broker users that may report for it."""
     contact_phone: str = ""
-    """It is stored from here, but loaded only into an ``OverdueDispenser``."""
+    """It is stored from here, but lookups leave it empty. Only a ``DispenserHistory`` is loaded with it."""
     covered_to: str = ""
     """The last day that it has reported, as YYYY-MM-DD."""
     exemptions: tuple[Exemption, ...] = ()
@@ -107,7 +106,7 @@ class Dispenser:
     @property
     def closings(self) -> tuple[Period, ...]:
         """Return the periods in which the dispenser is temporarily closed."""
-        return _list_closings(self.exemptions)
+        return list_closings(self.exemptions)
 
     def find_exemption_reason(self, day: str) -> str | None:
         """Return the reason why the dispenser is exempt on a day, or None."""
@@ -115,17 +114,9 @@ class Dispenser:
         return next((reason for reason in reasons if reason not in _WITHOUT_FILLS), None)
 
 
-class Report(NamedTuple):
-    """A dispenser's submission: its number, the last day that it covers, and the day on which it arrived (rule 42)."""
-
-    number: str
-    covered_to: str
-    reported_on: str
-
-
 @dataclass(frozen=True, slots=True)
-class OverdueDispenser:
-    """A dispenser with everything that decides which days it owes. It need not be overdue.
+class DispenserHistory:
+    """A dispenser with everything that decides which days it owes.
 
     Only its ``gaps`` and the days after ``covered_to`` can be missing.
     """
@@ -160,7 +151,7 @@ class OverdueDispenser:
         return self.dea or self.npi or self.ncpdp
 
 
-def choose_public_number(dispenser: Dispenser | OverdueDispenser) -> str:
+def choose_public_number(dispenser: Dispenser | DispenserHistory) -> str:
     """Return the number by which replies identify a dispenser: its key, as long as that is one of its current numbers."""
     current_numbers = [number for number in (dispenser.dea, dispenser.npi, dispenser.ncpdp) if number]
     return dispenser.dispenser if dispenser.dispenser in current_numbers else current_numbers[0]
@@ -184,7 +175,10 @@ async def register_dispenser(tx: Transaction, dispenser: Dispenser, *, on: date,
 
 
 async def change(tx: Transaction, dispenser: Dispenser, *, seq: int) -> None:
-    """Store the name, kind, numbers, first contact, phone number and closed weekdays of a registered dispenser."""
+    """Store the name, kind, numbers, first contact, phone number and closed weekdays of a registered dispenser.
+
+    A dispenser from a lookup has no ``contact_phone``. Set it first, or the stored one is erased.
+    """
     async with edited_values.track(tx, dispenser.dispenser):
         await change_by_import(tx, dispenser, seq=seq)
 
@@ -209,7 +203,7 @@ async def _put_numbers(tx: Transaction, dispenser: Dispenser, seq: int) -> None:
 
 
 async def set_additional_contacts(tx: Transaction, dispenser: Dispenser) -> None:
-    """Replace the contacts that a dispenser has in addition to its first one."""
+    """Replace the contacts that a dispenser has in addition to ``contact_email``, which must not be empty."""
     key = dispenser.dispenser
     additional = dispenser.contacts[1:]
     async with edited_values.track(tx, key):
@@ -237,7 +231,7 @@ async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[s
     if not rows:
         is_register_empty = await tx.row("dispensers.any") is None
         return None if is_register_empty else {}
-    exemptions = await _load_exemptions(tx, {row["dispenser"] for row in rows})
+    exemptions = await load_exemptions(tx, {row["dispenser"] for row in rows})
     renumbered_keys = {row["dispenser"] for row in rows if row["changed_numbers"]}
     number_histories = await number_holders.load_histories(tx, renumbered_keys)
     return {
@@ -248,7 +242,8 @@ async def load_by_number(tx: Transaction, numbers: Collection[str]) -> Mapping[s
     }
 
 
-async def _load_exemptions(tx: Transaction, keys: Collection[str]) -> defaultdict[str, list[Exemption]]:
+async def load_exemptions(tx: Transaction, keys: Collection[str]) -> defaultdict[str, list[Exemption]]:
+    """Return the exemptions of these dispensers by their key."""
     exemptions = defaultdict(list)
     for row in await tx.rows("dispensers.exemptions", dispensers=json.dumps(sorted(keys))):
         reason = row["reason"] or (NOTHING_TO_REPORT if row["ends_with_fill"] else _TEMPORARILY_CLOSED)
@@ -256,7 +251,8 @@ async def _load_exemptions(tx: Transaction, keys: Collection[str]) -> defaultdic
     return exemptions
 
 
-def _list_closings(exemptions: Sequence[Exemption]) -> tuple[Period, ...]:
+def list_closings(exemptions: Sequence[Exemption]) -> tuple[Period, ...]:
+    """Return the periods of those exemptions in which a dispenser is temporarily closed."""
     return tuple(exemption.period for exemption in exemptions if exemption.reason == _TEMPORARILY_CLOSED)
 
 
@@ -307,12 +303,6 @@ async def load_contact_submitters(tx: Transaction, address: str) -> Sequence[str
     """Return the senders that report only for dispensers with this contact address."""
     rows = await tx.rows("dispensers.submitters_of_contact", address=normalize_address(address))
     return [row["sender"] for row in rows]
-
-
-async def record_reports(tx: Transaction, reports: Sequence[Report]) -> None:
-    """Advance the day through which each dispenser has reported. Earlier days and unknown numbers are ignored."""
-    if reports:
-        await tx.run("dispensers.reported", reports=json.dumps(reports))
 
 
 async def exempt(tx: Transaction, dispenser: str, *, reason: str, from_on: date, to_on: date | None, seq: int) -> None:
@@ -384,136 +374,15 @@ async def count_reporting(tx: Transaction) -> int:
     return await read_count(tx, "dispensers.reporting")
 
 
-async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:
-    """Return the periods of each dispenser's zero reports that come after its last reported day (rule 42)."""
-    periods = defaultdict(list)
-    for row in await tx.rows("dispensers.zero_periods", dispensers=json.dumps(sorted(dispensers))):
-        periods[row["dispenser"]].append(_read_zero_period(row))
-    return periods
-
-
-async def load_zero_periods_between(tx: Transaction, dispenser: str, from_on: date, to_on: date) -> list[Period]:
-    """Return the periods of a dispenser's zero reports that include one of these days."""
-    days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    rows = await tx.rows("dispensers.zero_periods_between", dispenser=dispenser, **days)
-    return [_read_zero_period(row) for row in rows]
-
-
-def _read_zero_period(row: Row) -> Period:
-    return date.fromisoformat(row["period_from"]), date.fromisoformat(row["period_to"])
-
-
 async def load_registration_day(tx: Transaction, dispenser: str) -> date:
     """Return the day on which the dispenser with this key was first registered."""
     (row,) = await tx.rows("dispensers.registered_on", dispenser=dispenser)
     return date.fromisoformat(row["registered_on"])
 
 
-async def page_overdue(
-    tx: Transaction, kind: Kind, *, covered_to: date, page: int = 1000
-) -> AsyncIterator[Sequence[OverdueDispenser]]:
-    """Yield the dispensers of a kind that have gaps, or have reported nothing after a day, page by page (rule 42)."""
-    after = {"after_day": SortColumn("covered_to", starts_after=""), "after": SortColumn("dispenser", starts_after="")}
-    day = covered_to.isoformat()
-    async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=day):
-        yield await read_with_periods(tx, rows)
-
-
-async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
-    """Return these dispensers by their key, with everything that decides which days they owe."""
-    if not keys:
-        return {}
-    rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
-    return {history.dispenser: history for history in await read_with_periods(tx, rows)}
-
-
-async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, OverdueDispenser]:
-    """Do the same as ``load_histories``, but let no other transaction change their gaps until this one ends."""
-    if keys:
-        await tx.rows("dispensers.lock", dispensers=json.dumps(sorted(keys)))
-    return await load_histories(tx, keys)
-
-
-async def lock_history(tx: Transaction, dispenser: str) -> OverdueDispenser:
-    """Lock and return the history of one registered dispenser."""
-    return (await lock_histories(tx, [dispenser]))[dispenser]
-
-
-async def load_incomplete(
-    tx: Transaction, numbers: Collection[str], covered_to: date
-) -> Mapping[str, OverdueDispenser]:
-    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers asked for.
-
-    Their ``rejected_days`` are not loaded.
-    """
-    rows = await tx.rows(
-        "dispensers.incomplete", numbers=json.dumps(sorted(numbers)), covered_to=covered_to.isoformat()
-    )
-    histories = await read_with_periods(tx, rows, with_rejected_days=False)
-    return {row["number"]: history for row, history in zip(rows, histories, strict=True)}
-
-
-async def read_with_periods(
-    tx: Transaction, rows: Sequence[Row], *, with_rejected_days: bool = True
-) -> Sequence[OverdueDispenser]:
-    """Build dispensers from rows of the register, and load everything else that decides which days they owe."""
-    if not rows:
-        return []
-    covered_to = {row["dispenser"]: date.fromisoformat(row["covered_to"]) for row in rows}
-    keys = list(covered_to)
-    zero_reports = await load_zero_periods(tx, keys)
-    exemptions = await _load_exemptions(tx, keys)
-    closed_days = await _load_closed_days(tx, keys)
-    gaps = await reporting_gaps.load_for_dispensers(tx, keys)
-    fills = await _load_fills_around_open_days(tx, covered_to, gaps)
-    rejected_days = await reported_days.load_rejected_days(tx, keys) if with_rejected_days else {}
-
-    def build(row: Row) -> OverdueDispenser:
-        key = row["dispenser"]
-        return build_from_row(
-            OverdueDispenser,
-            row,
-            zero_periods=tuple(zero_reports.get(key, ())),
-            exemptions=tuple(exemption.period for exemption in exemptions[key]),
-            closings=_list_closings(exemptions[key]),
-            closed_weekdays=closed_days[key].weekdays,
-            last_closed_on=closed_days[key].last_closed_on,
-            gaps=tuple(gaps[key]),
-            fills=fills[key],
-            rejected_days=frozenset(rejected_days.get(key, ())),
-        )
-
-    return [build(row) for row in rows]
-
-
-class _ClosedDays(NamedTuple):
-    weekdays: tuple[int, ...]
-    last_closed_on: date | None
-
-
-async def _load_closed_days(tx: Transaction, keys: Sequence[str]) -> dict[str, _ClosedDays]:
-    closed_days = {}
-    for row in await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys)):
-        last_closed_on = date.fromisoformat(row["last_closed_on"]) if row["last_closed_on"] else None
-        closed_days[row["dispenser"]] = _ClosedDays(tuple(json.loads(row["closed_weekdays"])), last_closed_on)
-    return closed_days
-
-
-async def _load_fills_around_open_days(
-    tx: Transaction, covered_to: Mapping[str, date], gaps: Mapping[str, Sequence[Gap]]
-) -> Mapping[str, Mapping[date, int]]:
-    """Return each dispenser's fills by day, for its gaps, the days from its last reported one, and some weeks before each."""
-    periods = []
-    for key, last_reported_on in covered_to.items():
-        open_periods = [*(gap.period for gap in gaps[key]), (last_reported_on, date.max)]
-        periods += reported_days.add_earlier_weeks(key, open_periods)
-    return await reported_days.load_fills(tx, periods)
-
-
 def _read_dispenser(
     row: Row, exemptions: Sequence[Exemption], number_history: NumberHistory, *, has_gaps: bool = False
 ) -> Dispenser:
-    """Build a dispenser from a row."""
     json_columns = {name: _read_json_list(row[name]) for name in ("submitters", "further_contacts", "closed_weekdays")}
     return build_from_row(
         Dispenser,

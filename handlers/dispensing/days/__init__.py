@@ -4,7 +4,7 @@ For example, a pharmacy has reported through Monday, and then sends Wednesday's 
 has reported, and moves to Wednesday. Tuesday becomes a *gap*, which is a period of missing days before that day. The gap ends
 with Tuesday's fills, or with a *zero report*, which says that the pharmacy dispensed nothing.
 
-A dispenser's ``history`` (``OverdueDispenser``) has all that decides which days it owes, even if it is not overdue.
+A dispenser's ``history`` (``DispenserHistory``) has all that decides which days it owes.
 
 1. ``coverage.py`` decides which days a dispenser owes, and ``deadlines.py`` when they are overdue.
 2. ``gaps.py`` stores the days that a submission reports, and the gaps that remain.

@@ -15,14 +15,14 @@ from typing import Final
 from handlers.dispensing.days.coverage import find_periods_to_store
 from handlers.dispensing.days.deadlines import clamp_to_program_start, find_periods_to_remind_of
 from handlers.program.policy import Policy
-from store.dispensing.dispensers import OverdueDispenser, Period
+from store.dispensing.dispensers import DispenserHistory, Period
 from store.dispensing.reporting_gaps import Gap
 
 _NO_ERROR: Final = ""
 """The ``number`` of a gap that is not part of an open or dismissed error."""
 
 
-def start_at_go_live(history: OverdueDispenser, today: date, policy: Policy) -> OverdueDispenser:
+def start_at_go_live(history: DispenserHistory, today: date, policy: Policy) -> DispenserHistory:
     """Keep the time between a dispenser's registration and the go-live date from becoming a gap when it first reports."""
     has_reported = any(day <= history.covered_to for day in history.fills)
     if has_reported:
@@ -30,13 +30,13 @@ def start_at_go_live(history: OverdueDispenser, today: date, policy: Policy) -> 
     return replace(history, covered_to=clamp_to_program_start(history.covered_to, today, policy))
 
 
-def recheck_gaps(history: OverdueDispenser, policy: Policy) -> list[Gap]:
+def recheck_gaps(history: DispenserHistory, policy: Policy) -> list[Gap]:
     """Return the parts of a dispenser's gaps that it still owes."""
     return [part for gap in history.gaps for part in _list_owed_parts(history, gap, policy, is_stored=True)]
 
 
 def extend_gaps(
-    history: OverdueDispenser, policy: Policy, *, through: date, seq: int, reported: Sequence[Period] = ()
+    history: DispenserHistory, policy: Policy, *, through: date, seq: int, reported: Sequence[Period] = ()
 ) -> list[Gap]:
     """Return the gaps after the message ``seq`` has reported some periods, and advanced the last reported day to ``through``."""
     skipped = Gap(history.dispenser, history.covered_to + timedelta(days=1), through, seq, _NO_ERROR)
@@ -47,7 +47,7 @@ def extend_gaps(
     return gaps + _list_owed_parts(advanced, skipped, policy, is_stored=False, reported=reported)
 
 
-def insert_gaps(history: OverdueDispenser, periods: Sequence[Period], policy: Policy, *, seq: int) -> list[Gap]:
+def insert_gaps(history: DispenserHistory, periods: Sequence[Period], policy: Policy, *, seq: int) -> list[Gap]:
     """Return the gaps after the message ``seq`` has shown that these periods, before the last reported day, are missing."""
     gaps = list(history.gaps)
     # Whether a weekend is owed depends on the earlier gaps, so they are found one by one, as they are when files arrive.
@@ -59,13 +59,13 @@ def insert_gaps(history: OverdueDispenser, periods: Sequence[Period], policy: Po
 
 
 def _list_owed_parts(
-    history: OverdueDispenser, gap: Gap, policy: Policy, *, is_stored: bool, reported: Sequence[Period] = ()
+    history: DispenserHistory, gap: Gap, policy: Policy, *, is_stored: bool, reported: Sequence[Period] = ()
 ) -> list[Gap]:
     periods = find_periods_to_store(history, gap.period, policy, excused=reported, is_stored=is_stored)
     return [replace(gap, missing_from=first_day, missing_to=last_day) for first_day, last_day in periods]
 
 
-def assign_open_error(history: OverdueDispenser, gaps: Sequence[Gap], today: date, policy: Policy) -> list[Gap]:
+def assign_open_error(history: DispenserHistory, gaps: Sequence[Gap], today: date, policy: Policy) -> list[Gap]:
     """Give the dispenser's one open error to the gaps that are followed up today, and take it from the others.
 
     A gap names its error by ``seq`` and ``number``. If no error is open yet, the first gap that is followed up opens one.

@@ -22,7 +22,7 @@ from typing import Final, NamedTuple
 
 from handlers.program.dates import describe_periods, format_count, is_business_day
 from handlers.program.policy import Policy
-from store.dispensing.dispensers import OverdueDispenser, Period
+from store.dispensing.dispensers import DispenserHistory, Period
 from store.dispensing.reported_days import WEEKS_COMPARED
 
 _DAY: Final = timedelta(days=1)
@@ -67,7 +67,7 @@ class MissingPeriod(NamedTuple):
 
 
 def find_missing_periods(
-    dispenser: OverdueDispenser, through: date, policy: Policy, *, excused: Sequence[Period] = ()
+    dispenser: DispenserHistory, through: date, policy: Policy, *, excused: Sequence[Period] = ()
 ) -> list[MissingPeriod]:
     """Return what a dispenser has not reported up to a day, oldest first. The ``excused`` periods count as reported."""
     # Any other day up to ``covered_to`` is known to be reported or not owed.
@@ -82,7 +82,7 @@ def find_missing_periods(
 
 
 def find_periods_to_store(
-    dispenser: OverdueDispenser, period: Period, policy: Policy, *, excused: Sequence[Period], is_stored: bool
+    dispenser: DispenserHistory, period: Period, policy: Policy, *, excused: Sequence[Period], is_stored: bool
 ) -> list[Period]:
     """Return the parts of a period to store as gaps. ``is_stored`` says that the period is a gap already.
 
@@ -100,7 +100,7 @@ def find_periods_to_store(
 
 
 def list_periods_without_evidence(
-    dispenser: OverdueDispenser, first_day: date, last_day: date, excused: Sequence[Period]
+    dispenser: DispenserHistory, first_day: date, last_day: date, excused: Sequence[Period]
 ) -> list[Period]:
     """Return the stretches in a period, whether or not their days are owed."""
 
@@ -112,13 +112,13 @@ def list_periods_without_evidence(
     return [(days[0], days[-1]) for days in stretches]
 
 
-def is_closed(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+def is_closed(dispenser: DispenserHistory, day: date, policy: Policy) -> bool:
     """Return whether a dispenser need not report a day, even if it usually has fills on that day of the week."""
     is_closed_by_settings = day < policy.first_day or day in policy.closing_days
     return is_closed_by_settings or _is_day_off(dispenser, day, policy)
 
 
-def find_last_day_before(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
+def find_last_day_before(dispenser: DispenserHistory, missing: MissingPeriod, policy: Policy) -> date:
     """Return the "Reported through" date before a missing period. Days off without a record may have been lost with it."""
     day = missing.days[0] - _DAY
     while not _is_reported(dispenser, day) and (
@@ -128,7 +128,7 @@ def find_last_day_before(dispenser: OverdueDispenser, missing: MissingPeriod, po
     return day
 
 
-def find_last_reported_day(dispenser: OverdueDispenser, today: date, policy: Policy) -> date:
+def find_last_reported_day(dispenser: DispenserHistory, today: date, policy: Policy) -> date:
     """Return the last day of a dispenser's submissions, or of an exemption or zero report that follows without a gap."""
     yesterday = today - _DAY
     later_missing = find_missing_periods(dispenser, yesterday, policy, excused=[(date.min, dispenser.covered_to)])
@@ -138,7 +138,7 @@ def find_last_reported_day(dispenser: OverdueDispenser, today: date, policy: Pol
     return max([dispenser.covered_to, *last_days])
 
 
-def estimate_daily_fills(dispenser: OverdueDispenser) -> float:
+def estimate_daily_fills(dispenser: DispenserHistory) -> float:
     """Return the average number of fills on the days that have any. It is 0 if no such day is known.
 
     The days before each missing period count, so that a trickle after a silence does not hide the earlier volume. The most recent
@@ -159,11 +159,11 @@ def summarize_periods(missing: Sequence[MissingPeriod]) -> str:
     return f"{dates}, as well as {format_count(earlier_days, 'earlier day')}" if earlier_days else dates
 
 
-def _is_reported(dispenser: OverdueDispenser, day: date) -> bool:
+def _is_reported(dispenser: DispenserHistory, day: date) -> bool:
     return day in dispenser.fills or is_within(day, (*dispenser.zero_periods, *dispenser.exemptions))
 
 
-def _select_owed_days(dispenser: OverdueDispenser, stretch: Period, policy: Policy) -> list[date]:
+def _select_owed_days(dispenser: DispenserHistory, stretch: Period, policy: Policy) -> list[date]:
     if dispenser.kind == "veterinarian":
         interval_days = policy.veterinarian_report_days
         return _select_veterinarian_days(dispenser, stretch, interval_days, go_live_on=policy.first_day)
@@ -172,7 +172,7 @@ def _select_owed_days(dispenser: OverdueDispenser, stretch: Period, policy: Poli
 
 
 def _select_days_to_store(
-    dispenser: OverdueDispenser, stretch: Period, policy: Policy, *, is_unchanged_gap: bool
+    dispenser: DispenserHistory, stretch: Period, policy: Policy, *, is_unchanged_gap: bool
 ) -> list[date]:
     """Return the days that would be owed without a go-live date and the office's closing days."""
     if dispenser.kind == "veterinarian":
@@ -183,7 +183,7 @@ def _select_days_to_store(
 
 
 def _select_veterinarian_days(
-    dispenser: OverdueDispenser, stretch: Period, interval_days: int, *, go_live_on: date
+    dispenser: DispenserHistory, stretch: Period, interval_days: int, *, go_live_on: date
 ) -> list[date]:
     """Return the days that a veterinarian owes of a stretch, which are none if it is shorter than the reporting interval.
 
@@ -204,7 +204,7 @@ def _select_veterinarian_days(
     return [day for day in days if day <= (dispenser.closed_on or date.max)]
 
 
-def _is_usual_day(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+def _is_usual_day(dispenser: DispenserHistory, day: date, policy: Policy) -> bool:
     """Return whether a day is a weekday, or the dispenser had records on the same day of all recent weekends."""
     if day.weekday() < SATURDAY:
         return True
@@ -216,7 +216,7 @@ def _is_usual_day(dispenser: OverdueDispenser, day: date, policy: Policy) -> boo
     return not any(_was_quiet(dispenser, earlier, policy) for earlier in earlier_days)
 
 
-def _was_quiet(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+def _was_quiet(dispenser: DispenserHistory, day: date, policy: Policy) -> bool:
     """Return whether a day is known to have had no records, although the dispenser was not closed."""
     if day in dispenser.fills:
         return False
@@ -225,11 +225,11 @@ def _was_quiet(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
     return is_in_known_period and not is_missing and not is_closed(dispenser, day, policy)
 
 
-def _is_day_off(dispenser: OverdueDispenser, day: date, policy: Policy) -> bool:
+def _is_day_off(dispenser: DispenserHistory, day: date, policy: Policy) -> bool:
     return day in policy.holidays or day.weekday() in dispenser.closed_weekdays or not _has_duty(dispenser, day)
 
 
-def _has_duty(dispenser: OverdueDispenser, day: date) -> bool:
+def _has_duty(dispenser: DispenserHistory, day: date) -> bool:
     """Return whether a dispenser is in business on a day, and not exempt."""
     return day <= (dispenser.closed_on or date.max) and not is_within(day, dispenser.exemptions)
 

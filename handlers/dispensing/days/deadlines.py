@@ -13,9 +13,9 @@ from handlers.program.dates import is_business_day, next_business_day
 from handlers.program.policy import Policy
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
 from store.contract import Transaction
-from store.dispensing import dispensers, reported_days
+from store.dispensing import dispenser_histories, dispensers, reported_days
+from store.dispensing.dispensers import DispenserHistory, Period
 from store.dispensing.dispensers import Kind as DispenserKind
-from store.dispensing.dispensers import OverdueDispenser, Period
 from store.operations.waiting import waiting_since
 
 _DAY: Final = timedelta(days=1)
@@ -56,7 +56,7 @@ def _find_closed_through(day: date, closed_weekdays: Collection[int], closings: 
     return day if day.weekday() in closed_weekdays else None
 
 
-def _compute_due_on(dispenser: OverdueDispenser, dispensed_on: date, policy: Policy) -> date:
+def _compute_due_on(dispenser: DispenserHistory, dispensed_on: date, policy: Policy) -> date:
     return due_on(dispenser.kind, dispensed_on, policy, dispenser.closed_weekdays, dispenser.closings)
 
 
@@ -121,10 +121,12 @@ class Overdue:
 
 async def iter_incomplete_dispensers(
     tx: Transaction, today: date, policy: Policy
-) -> AsyncIterator[Sequence[OverdueDispenser]]:
+) -> AsyncIterator[Sequence[DispenserHistory]]:
     """Yield the dispensers that have gaps or may be overdue, page by page, except those whose reminders were stopped."""
     for kind in get_args(DispenserKind):
-        async for page in dispensers.page_overdue(tx, kind, covered_to=compute_overdue_cutoff(kind, today, policy)):
+        async for page in dispenser_histories.page_overdue(
+            tx, kind, covered_to=compute_overdue_cutoff(kind, today, policy)
+        ):
             yield page
 
 
@@ -149,7 +151,7 @@ async def iter_overdue_dispensers(
 
 
 async def _estimate_unknown_volumes(
-    tx: Transaction, overdue: Sequence[Overdue], histories: Sequence[OverdueDispenser]
+    tx: Transaction, overdue: Sequence[Overdue], histories: Sequence[DispenserHistory]
 ) -> Sequence[Overdue]:
     """Give a volume to the dispensers that last sent only zero reports, and to those that have only imported fills."""
     unknown = {late.dispenser for late in overdue if late.daily_fills is None}
@@ -172,7 +174,7 @@ async def find_unprocessed_day(tx: Transaction, today: date, policy: Policy) -> 
 
 
 async def load_postponed_periods(
-    tx: Transaction, histories: Sequence[OverdueDispenser], held: HeldMessages, today: date, policy: Policy
+    tx: Transaction, histories: Sequence[DispenserHistory], held: HeldMessages, today: date, policy: Policy
 ) -> Mapping[str, Sequence[Period]]:
     """Return the result of ``find_postponed_periods`` for each of these dispensers, by its key."""
     register = await dispensers.load_by_number(tx, [history.number for history in histories]) or {}
@@ -184,7 +186,7 @@ async def load_postponed_periods(
 
 
 def find_postponed_periods(
-    dispenser: OverdueDispenser, held_at: Sequence[datetime], today: date, policy: Policy
+    dispenser: DispenserHistory, held_at: Sequence[datetime], today: date, policy: Policy
 ) -> list[Period]:
     """Return the days for which nobody is blamed yet, because a submission that we have failed to process may report them.
 
@@ -206,14 +208,14 @@ def find_postponed_periods(
     return [(first_day, last_day)] if first_day <= last_day else []
 
 
-def find_deadline(dispenser: OverdueDispenser, missing: MissingPeriod, policy: Policy) -> date:
+def find_deadline(dispenser: DispenserHistory, missing: MissingPeriod, policy: Policy) -> date:
     """Return the deadline of a period's first day. A veterinarian's week counts from the day before it."""
     first_day = missing.days[0] - _DAY if dispenser.kind == "veterinarian" else missing.days[0]
     return _compute_due_on(dispenser, first_day, policy)
 
 
 def find_overdue_periods(
-    dispenser: OverdueDispenser, today: date, policy: Policy, *, excused: Sequence[Period] = ()
+    dispenser: DispenserHistory, today: date, policy: Policy, *, excused: Sequence[Period] = ()
 ) -> list[MissingPeriod]:
     """Return the missing days whose deadline has passed."""
     last_day = today - _DAY
@@ -225,7 +227,7 @@ def find_overdue_periods(
 
 
 def find_periods_to_remind_of(
-    dispenser: OverdueDispenser, today: date, policy: Policy, *, excused: Sequence[Period] = ()
+    dispenser: DispenserHistory, today: date, policy: Policy, *, excused: Sequence[Period] = ()
 ) -> list[MissingPeriod]:
     """Return the overdue days, without dismissed ones and without those whose rejected records are followed up (rule 47)."""
     dismissed = [gap.period for gap in dispenser.gaps if gap.is_dismissed]
@@ -233,7 +235,7 @@ def find_periods_to_remind_of(
     return find_overdue_periods(dispenser, today, policy, excused=[*excused, *dismissed, *rejected])
 
 
-def find_next_due_submission(dispenser: OverdueDispenser, today: date, policy: Policy) -> tuple[date, date] | None:
+def find_next_due_submission(dispenser: DispenserHistory, today: date, policy: Policy) -> tuple[date, date] | None:
     """Return the first day that is owed after the last reported day, and its deadline, or None if no submission is due."""
     if today < policy.first_day or _is_exempt(dispenser, today):
         return None
@@ -242,12 +244,12 @@ def find_next_due_submission(dispenser: OverdueDispenser, today: date, policy: P
     return (missing[0].days[0], find_deadline(dispenser, missing[0], policy)) if missing else None
 
 
-def _is_exempt(dispenser: OverdueDispenser, day: date) -> bool:
+def _is_exempt(dispenser: DispenserHistory, day: date) -> bool:
     return any(begins <= day <= ends for begins, ends in dispenser.exemptions)
 
 
 def check_overdue(
-    dispenser: OverdueDispenser,
+    dispenser: DispenserHistory,
     today: date,
     policy: Policy,
     *,
@@ -288,7 +290,7 @@ class Reminder(NamedTuple):
 
 
 def identify_latest_reminder(
-    dispenser: OverdueDispenser, overdue: Overdue, today: date, policy: Policy, *, excused: Sequence[Period] = ()
+    dispenser: DispenserHistory, overdue: Overdue, today: date, policy: Policy, *, excused: Sequence[Period] = ()
 ) -> Reminder | None:
     """Return the latest reminder that is due, or None if none is due yet (rule 42).
 
@@ -307,7 +309,7 @@ def identify_latest_reminder(
     return Reminder(step, max(further_week, 0))
 
 
-def _find_step_day(dispenser: OverdueDispenser, deadline: date, step: int, policy: Policy) -> date:
+def _find_step_day(dispenser: DispenserHistory, deadline: date, step: int, policy: Policy) -> date:
     """Return the day on which a step's reminder is due."""
     step_on = deadline + _DAY
     while step > 1 and business_days_overdue(deadline, step_on, policy, dispenser.exemptions) < step:

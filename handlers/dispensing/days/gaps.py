@@ -30,8 +30,9 @@ from handlers.dispensing.days.coverage import (
 )
 from handlers.dispensing.days.deadlines import due_on
 from handlers.program.policy import Policy
-from store.dispensing import dispensers, fill_ended_exemptions, reported_days, reporting_gaps
-from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period, Report
+from store.dispensing import dispenser_histories, dispensers, fill_ended_exemptions, reported_days, reporting_gaps
+from store.dispensing.dispenser_histories import Report
+from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 from store.dispensing.reporting_gaps import Gap
 
 _DAY: Final = timedelta(days=1)
@@ -97,11 +98,11 @@ async def record_coverage(submissions: Sequence[DispenserSubmission]) -> None:
         await _end_exemption_with_fill(submission)
 
     irregular_keys = [key for key, coverage in coverage_by_key.items() if coverage.may_change_gaps()]
-    histories = await dispensers.lock_histories(tx, irregular_keys)
+    histories = await dispenser_histories.lock_histories(tx, irregular_keys)
     for key, coverage in coverage_by_key.items():
         if key in histories:
             await _advance_gaps(histories[key], coverage)
-    await dispensers.record_reports(tx, [coverage.build_report() for coverage in coverage_by_key.values()])
+    await dispenser_histories.record_reports(tx, [coverage.build_report() for coverage in coverage_by_key.values()])
 
     with_voids = [submission.dispenser for submission in submissions if submission.reported.voided_fills]
     await resume_exemptions(submissions[-1].context, with_voids)
@@ -133,7 +134,7 @@ def _list_periods_without_records(submission: DispenserSubmission) -> list[Perio
     return periods
 
 
-async def _advance_gaps(history: OverdueDispenser, coverage: _Coverage) -> None:
+async def _advance_gaps(history: DispenserHistory, coverage: _Coverage) -> None:
     """Remove the reported days from a dispenser's gaps, and add the days that its submissions have skipped."""
     context = coverage.submissions[-1].context
     started = start_at_go_live(history, context.today, context.policy)
@@ -169,7 +170,7 @@ async def resume_exemptions(context: Context, with_voids: Sequence[Dispenser]) -
 
 async def update_gaps(context: Context, dispenser: Dispenser) -> None:
     """Bring a dispenser's gaps and their open error up to date, after a deadline has passed or its duty has changed."""
-    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
+    history = await dispenser_histories.lock_history(context.tx, dispenser.dispenser)
     gaps = recheck_gaps(history, context.policy)
     await _store_gaps(context, history, gaps, sender=_get_first_submitter(dispenser))
 
@@ -182,7 +183,7 @@ async def restore_gaps(
     With ``only``, the other days of the period stay as they are.
     """
     tx, key = context.tx, dispenser.dispenser
-    history = await dispensers.lock_history(tx, key)
+    history = await dispenser_histories.lock_history(tx, key)
     if history.kind == "veterinarian":  # The weeks that its timely submissions reported are not stored.
         return
     registered_on = await dispensers.load_registration_day(tx, key)
@@ -192,7 +193,7 @@ async def restore_gaps(
         return
     fills = await reported_days.load_fills(tx, reported_days.add_earlier_weeks(key, [(first_day, last_day)]))
     history = replace(history, fills={**history.fills, **fills[key]})
-    zero_periods = await dispensers.load_zero_periods_between(tx, key, first_day, last_day)
+    zero_periods = await dispenser_histories.load_zero_periods_between(tx, key, first_day, last_day)
     settled = [*zero_periods, *(gap.period for gap in history.gaps)]
     if only is not None:
         settled += [(day, day) for day in iter_days(first_day, last_day) if day not in only]
@@ -203,7 +204,7 @@ async def restore_gaps(
 
 async def retreat_to_last_reported_day(context: Context, dispenser: Dispenser) -> None:
     """Turn the gaps that no reported day follows back into days since the dispenser's last submission."""
-    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
+    history = await dispenser_histories.lock_history(context.tx, dispenser.dispenser)
     gaps = list(history.gaps)
     covered_to = history.covered_to
     while gaps and gaps[-1].missing_to >= covered_to and not gaps[-1].is_dismissed:
@@ -223,7 +224,7 @@ async def restore_gaps_of_former_veterinarian(
 
 
 async def restore_gaps_of_wrong_entry(
-    context: AnyContext, dispenser: Dispenser, before: OverdueDispenser, *, is_reopened: bool
+    context: AnyContext, dispenser: Dispenser, before: DispenserHistory, *, is_reopened: bool
 ) -> None:
     """Find the days that wrongly recorded closed weekdays, or a wrong closing, have hidden."""
     if is_reopened and before.closed_on is not None and before.closed_on < context.today:
@@ -234,11 +235,11 @@ async def restore_gaps_of_wrong_entry(
         await restore_gaps(context, dispenser, min(days), max(days), only=days)
 
 
-async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, before: OverdueDispenser) -> None:
+async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, before: DispenserHistory) -> None:
     """If a closed dispenser has started again from today, keep the days that it owed at its closing as gaps."""
     if before.closed_on is None:
         return
-    history = await dispensers.lock_history(context.tx, dispenser.dispenser)
+    history = await dispenser_histories.lock_history(context.tx, dispenser.dispenser)
     if history.covered_to <= before.covered_to:
         return
     started = start_at_go_live(before, context.today, context.policy)
@@ -250,7 +251,7 @@ async def keep_days_before_closing(context: AnyContext, dispenser: Dispenser, be
     await _store_gaps(context, history, gaps, sender=_get_first_submitter(dispenser))
 
 
-def has_outdated_gaps(history: OverdueDispenser, today: date, policy: Policy) -> bool:
+def has_outdated_gaps(history: DispenserHistory, today: date, policy: Policy) -> bool:
     """Return whether ``update_gaps`` would change anything."""
     gaps = recheck_gaps(history, policy)
     return assign_open_error(history, gaps, today, policy) != list(history.gaps)
@@ -260,7 +261,7 @@ def _get_first_submitter(dispenser: Dispenser) -> str:
     return next(iter(dispenser.submitters), "")
 
 
-async def _store_gaps(context: Context, history: OverdueDispenser, gaps: Sequence[Gap], *, sender: str) -> None:
+async def _store_gaps(context: Context, history: DispenserHistory, gaps: Sequence[Gap], *, sender: str) -> None:
     gaps = assign_open_error(history, gaps, context.today, context.policy)
     await reporting_gaps.replace_gaps(
         context.tx, history.gaps, gaps, sender=sender, today=context.today, now=context.now

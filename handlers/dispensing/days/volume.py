@@ -11,8 +11,8 @@ from typing import Final
 from handlers.dispensing.days.coverage import find_missing_periods, is_closed
 from handlers.program.policy import Policy
 from store.contract import Transaction
-from store.dispensing import dispensers, reported_days
-from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing import dispenser_histories, reported_days
+from store.dispensing.dispensers import DispenserHistory
 
 _EARLIER_WEEKS: Final = 4
 _FALL_FACTOR: Final = 3
@@ -24,7 +24,7 @@ _USUAL_FILLS_MIN: Final = 20
 class VolumeFall:
     """A pharmacy's fills on the reported days of one week, and its median on the same days of the earlier weeks."""
 
-    pharmacy: OverdueDispenser
+    pharmacy: DispenserHistory
     fills: int
     usual_fills: float
 
@@ -41,12 +41,12 @@ async def find_volume_falls(tx: Transaction, monday: date, today: date, policy: 
         earlier_min=3 * _USUAL_FILLS_MIN,
         open_on=today,
     )
-    pharmacies = await dispensers.load_histories(tx, candidates)
+    pharmacies = await dispenser_histories.load_histories(tx, candidates)
     falls = [fall for pharmacy in pharmacies.values() if (fall := _check_week(pharmacy, week, policy))]
     return sorted(falls, key=lambda fall: (fall.fills - fall.usual_fills, fall.pharmacy.dispenser))
 
 
-def _check_week(pharmacy: OverdueDispenser, week: Sequence[date], policy: Policy) -> VolumeFall | None:
+def _check_week(pharmacy: DispenserHistory, week: Sequence[date], policy: Policy) -> VolumeFall | None:
     """Return the fall of a week, unless closed days or days that are not reported yet explain it."""
     usual_week_fills = _find_usual_fills(pharmacy, week)
     if usual_week_fills < _USUAL_FILLS_MIN or _count_fills(pharmacy, week) * _FALL_FACTOR >= usual_week_fills:
@@ -59,10 +59,10 @@ def _check_week(pharmacy: OverdueDispenser, week: Sequence[date], policy: Policy
     return fall if is_most_of_the_week and fall.fills * _FALL_FACTOR < fall.usual_fills else None
 
 
-def _find_usual_fills(pharmacy: OverdueDispenser, days: Sequence[date]) -> float:
+def _find_usual_fills(pharmacy: DispenserHistory, days: Sequence[date]) -> float:
     offsets = (timedelta(weeks=weeks) for weeks in range(1, _EARLIER_WEEKS + 1))
     return median(_count_fills(pharmacy, [day - offset for day in days]) for offset in offsets)
 
 
-def _count_fills(pharmacy: OverdueDispenser, days: Sequence[date]) -> int:
+def _count_fills(pharmacy: DispenserHistory, days: Sequence[date]) -> int:
     return sum(pharmacy.fills.get(day, 0) for day in days)

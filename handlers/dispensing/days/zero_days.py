@@ -20,7 +20,7 @@ from handlers.secrets.held_messages import load_held_submissions
 from messages import dispenser as dispenser_messages
 from messages.lists.dispensers import ListedDays, ZeroReportDays
 from store.dispensing import failed_files, reported_days
-from store.dispensing.dispensers import OverdueDispenser, Period
+from store.dispensing.dispensers import DispenserHistory, Period
 from store.operations import unprocessed
 from store.operations.waiting import waiting_since
 
@@ -45,7 +45,7 @@ class ZeroDays:
 
 
 async def find_zero_days(
-    context: Context, history: OverdueDispenser, through: date, *, also_held: Iterable[Period] = ()
+    context: Context, history: DispenserHistory, through: date, *, also_held: Iterable[Period] = ()
 ) -> ZeroDays:
     """Return a dispenser's missing days up to a day, whether or not their deadline has passed."""
     held_periods = {*await _load_held_periods(context, history.dispenser), *also_held}
@@ -63,7 +63,7 @@ def _split_at_held_days(missing_periods: Iterable[MissingPeriod], held_periods: 
     return ZeroDays(coverable, held)
 
 
-async def describe_zero_days(context: Context, history: OverdueDispenser) -> ZeroReportDays:
+async def describe_zero_days(context: Context, history: DispenserHistory) -> ZeroReportDays:
     """Return the days that a portal shows before the user confirms a zero report. Today is not over, so it is left out."""
     dead_letter_periods = await _load_dead_letter_periods(context, history)
     yesterday = context.today - timedelta(days=1)
@@ -72,7 +72,7 @@ async def describe_zero_days(context: Context, history: OverdueDispenser) -> Zer
     return ZeroReportDays(coverable=_list_days(newest), held=_list_days(days.held))
 
 
-async def _load_dead_letter_periods(context: Context, history: OverdueDispenser) -> Sequence[Period]:
+async def _load_dead_letter_periods(context: Context, history: DispenserHistory) -> Sequence[Period]:
     """Return the days that a submission may report which we have failed to process.
 
     They are not offered, but a confirmation does not check them. The dead letter may be the zero report itself, which would

@@ -13,8 +13,8 @@ from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import clip_periods, describe_periods
 from handlers.registry import handles
 from messages.dispenser import DispenserErrorsClosed, ErrorsOfFile
-from store.dispensing import dispensers, reporting_gaps, submissions
-from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
+from store.dispensing import dispenser_histories, dispensers, reporting_gaps, submissions
+from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 
 _Context = HandlerContext[DispenserErrorsClosed]
 
@@ -81,8 +81,8 @@ async def _cover_gaps_of_error(context: _Context, errors: ErrorsOfFile) -> int:
     return len(periods)
 
 
-async def _lock_history(context: _Context, dispenser_key: str) -> OverdueDispenser:
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser_key])).values()
+async def _lock_history(context: _Context, dispenser_key: str) -> DispenserHistory:
+    (history,) = (await dispenser_histories.lock_histories(context.tx, [dispenser_key])).values()
     return history
 
 

@@ -28,8 +28,8 @@ from handlers.reminders import (
 )
 from handlers.secrets.held_messages import load_held_submissions
 from messages.asap.validation_errors import sanitize_identifier
-from store.dispensing import dispensers, failed_files, submissions
-from store.dispensing.dispensers import OverdueDispenser, Period
+from store.dispensing import dispenser_histories, dispensers, failed_files, submissions
+from store.dispensing.dispensers import DispenserHistory, Period
 from store.dispensing.failed_files import AwaitedRecord
 from store.dispensing.submissions import UncorrectedSubmission
 from store.messaging import outbox
@@ -57,7 +57,7 @@ async def _check_open_errors(email: QueuedEmail) -> Variables | Withhold:
 @reminder("submission.overdue", key=_OVERDUE_KEY)
 async def _check_missing_days(email: QueuedEmail) -> Variables | Withhold:
     """List only the days that are still missing."""
-    history = (await dispensers.load_histories(email.tx, [email.owner])).get(email.owner)
+    history = (await dispenser_histories.load_histories(email.tx, [email.owner])).get(email.owner)
     if history is None:
         return NO_LONGER_TRUE
     postponed = await _find_postponed_periods(email, history)
@@ -73,7 +73,7 @@ async def _check_missing_days(email: QueuedEmail) -> Variables | Withhold:
     return {**email.variables, **describe_missing_days(overdue)}
 
 
-async def _find_postponed_periods(context: Context, history: OverdueDispenser) -> list[Period]:
+async def _find_postponed_periods(context: Context, history: DispenserHistory) -> list[Period]:
     dispenser = await dispensers.get(context.tx, history.number)
     held = await load_held_submissions(context.tx, context.programme.vault, [history.number])
     return find_postponed_periods(
@@ -82,7 +82,7 @@ async def _find_postponed_periods(context: Context, history: OverdueDispenser) -
 
 
 def name_latest_reminder(
-    context: Context, history: OverdueDispenser, overdue: Overdue, postponed: Sequence[Period]
+    context: Context, history: DispenserHistory, overdue: Overdue, postponed: Sequence[Period]
 ) -> str | None:
     """Return the part of the deduplication key that identifies the latest reminder that is due, or None if none is.
 

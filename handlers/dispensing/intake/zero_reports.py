@@ -21,8 +21,8 @@ from messages.dispensation import DispensationZeroReported
 from messages.message import normalize_address
 from messages.values.date_display import format_date
 from store.contract import format_db_timestamp
-from store.dispensing import dispensations, dispensers, failed_files, reported_days
-from store.dispensing.dispensers import Dispenser, OverdueDispenser, Period
+from store.dispensing import dispensations, dispenser_histories, dispensers, failed_files, reported_days
+from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 
 _Context = HandlerContext[DispensationZeroReported]
 
@@ -61,7 +61,7 @@ async def _choose_periods(context: _Context, dispenser: Dispenser) -> list[Perio
     has_list = message.missing_periods is not None
     if not has_list and not message.is_from_form:
         return whole_period
-    (history,) = (await dispensers.lock_histories(context.tx, [dispenser.dispenser])).values()
+    (history,) = (await dispenser_histories.lock_histories(context.tx, [dispenser.dispenser])).values()
     if message.missing_periods:
         days = await find_zero_days(context, history, through=context.received_on)
         return days.confirm(message.missing_periods)
@@ -73,13 +73,13 @@ async def _choose_periods(context: _Context, dispenser: Dispenser) -> list[Perio
     return whole_period
 
 
-async def _find_coverable_periods(context: _Context, history: OverdueDispenser) -> list[Period]:
+async def _find_coverable_periods(context: _Context, history: DispenserHistory) -> list[Period]:
     """Return the missing days within the zero report's period for which no records may still come."""
     days = await find_zero_days(context, history, through=context.received_on)
     return clip_periods(days.coverable, context.message.from_on, context.message.to_on)
 
 
-async def _find_obstacle(context: _Context, history: OverdueDispenser) -> Refuse | None:
+async def _find_obstacle(context: _Context, history: DispenserHistory) -> Refuse | None:
     """Return why a zero report cannot be true for its whole period, or None."""
     from_on, to_on = context.message.from_on, context.message.to_on
     # A file without readable records may have been a zero report itself, which the form may replace.
@@ -100,7 +100,7 @@ async def _find_obstacle(context: _Context, history: OverdueDispenser) -> Refuse
     return Refuse("zero_report_refused", text, field="from_on" if day == from_on else "to_on")
 
 
-async def _find_day_filled(context: _Context, history: OverdueDispenser) -> date | None:
+async def _find_day_filled(context: _Context, history: DispenserHistory) -> date | None:
     """Return the zero report's last day on which an active record was filled, unless that day is listed as missing."""
     message = context.message
     filled_on = await dispensations.last_filled_on(context.tx, history.dispenser, message.from_on, message.to_on)
@@ -111,7 +111,7 @@ async def _find_day_filled(context: _Context, history: OverdueDispenser) -> date
     return None if any(filled_on in missing.days for missing in missing_periods) else filled_on
 
 
-async def _find_day_sold(context: _Context, history: OverdueDispenser) -> date | None:
+async def _find_day_sold(context: _Context, history: DispenserHistory) -> date | None:
     """Return the zero report's last day that records have reported, for example by a sale, unless one of them was voided."""
     tx, key = context.tx, history.dispenser
     fills = await reported_days.load_fills(tx, [(key, context.message.from_on, context.message.to_on)])

@@ -50,7 +50,7 @@ from messages.dispenser import (
     Weekday,
 )
 from messages.message import normalize_address
-from store.dispensing import dispensers, number_holders, publishers, reported_days, submissions
+from store.dispensing import dispenser_histories, dispensers, number_holders, publishers, reported_days, submissions
 from store.dispensing.dispensers import Dispenser
 
 UNKNOWN = Defer("dispenser_unknown", "No dispenser is registered with this number.")
@@ -78,7 +78,7 @@ async def registered(context: HandlerContext[DispenserRegistered]) -> Done:
     await refuse_own_contact(context, dispenser)  # Administrators may not add themselves as contacts.
 
     protected_before = await _find_protected_numbers(context, existing)
-    history_before = await dispensers.lock_history(context.tx, key) if existing else None
+    history_before = await dispenser_histories.lock_history(context.tx, key) if existing else None
     # ``track_contacts`` records how the block changes the contacts, and notifies the previous ones.
     async with track_contacts(context, [key], administrator=context.message.administrator):
         await dispensers.register_dispenser(context.tx, dispenser, on=context.today, seq=context.seq)
@@ -111,7 +111,7 @@ async def _changed(context: HandlerContext[DispenserChanged]) -> Done:
     dispenser = _build_dispenser(context.message, existing.dispenser, existing)
     await refuse_own_contact(context, dispenser)
     await _check_confirmed_contacts(context, dispenser)
-    history_before = await dispensers.lock_history(context.tx, existing.dispenser)
+    history_before = await dispenser_histories.lock_history(context.tx, existing.dispenser)
     await check_wrong_numbers(context, existing, dispenser)
 
     protected_before = await _find_protected_numbers(context, existing)
@@ -325,7 +325,7 @@ async def closed(context: HandlerContext[DispenserClosed]) -> Done:
         raise Refuse(
             "in_the_future", "Reminders cannot be stopped before the dispenser's closing date.", field="closed_on"
         )
-    before = await dispensers.lock_history(context.tx, existing.dispenser)
+    before = await dispenser_histories.lock_history(context.tx, existing.dispenser)
     is_stored = await dispensers.close(
         context.tx,
         existing.dispenser,

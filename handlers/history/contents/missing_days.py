@@ -22,8 +22,8 @@ from messages.history import Period
 from messages.history_report import CAUTION_AGE_MAX, Caution, Pharmacy
 from messages.values.typed import format_phone
 from store.contract import Transaction
-from store.dispensing import dispensers, failed_files
-from store.dispensing.dispensers import Dispenser, OverdueDispenser
+from store.dispensing import dispenser_histories, failed_files
+from store.dispensing.dispensers import Dispenser, DispenserHistory
 from store.dispensing.pharmacy_numbers import map_to_registered_numbers
 
 
@@ -72,7 +72,7 @@ async def check_reported_days(
     """
     registered_numbers = map_to_registered_numbers(pharmacies, register or {})
     cutoff = compute_overdue_cutoff("pharmacy", today, policy)
-    incomplete = await dispensers.load_incomplete(tx, set(registered_numbers.values()), cutoff)
+    incomplete = await dispenser_histories.load_incomplete(tx, set(registered_numbers.values()), cutoff)
     histories = {number: incomplete[known] for number, known in registered_numbers.items() if known in incomplete}
     awaited_periods = await failed_files.load_awaited_periods(tx, {one.dispenser for one in histories.values()})
     updated = {number: pharmacy.model_copy(update={"overdue_days": 0}) for number, pharmacy in pharmacies.items()}
@@ -97,7 +97,7 @@ async def check_reported_days(
 
 
 def _choose_reported_dates(
-    pharmacy: Pharmacy, history: OverdueDispenser, skipped: Sequence[MissingPeriod], today: date, policy: Policy
+    pharmacy: Pharmacy, history: DispenserHistory, skipped: Sequence[MissingPeriod], today: date, policy: Policy
 ) -> dict[str, date | None]:
     """Return the day through which a pharmacy has reported without a gap and, after a gap, the last day that it has reported."""
     last_reported_on = None  # A pharmacy that has reported through its closing has no date, unless it skipped days.

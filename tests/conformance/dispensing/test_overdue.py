@@ -9,8 +9,9 @@ from datetime import date
 from handlers.dispensing.days.deadlines import Overdue, iter_overdue_dispensers
 from handlers.program.policy import Policy
 from store.contract import Store, Transaction, format_db_timestamp
-from store.dispensing import dispensers
-from store.dispensing.dispensers import Dispenser, Kind, Report
+from store.dispensing import dispenser_histories, dispensers
+from store.dispensing.dispenser_histories import Report
+from store.dispensing.dispensers import Dispenser, Kind
 from tests.conformance.examples import NOW
 
 POLICY = Policy()
@@ -71,7 +72,9 @@ EXPECTED: Mapping[str, tuple[History, Days | None]] = {
 async def _store_history(tx: Transaction, name: str, history: History) -> None:
     one = Dispenser(name, name, history.kind, "", name, "", "", "a@example.org", ())
     await dispensers.register_dispenser(tx, one, on=june(1), seq=1)
-    await dispensers.record_reports(tx, [Report(name, f"{june(history.covered_to)}", f"{june(history.covered_to)}")])
+    await dispenser_histories.record_reports(
+        tx, [Report(name, f"{june(history.covered_to)}", f"{june(history.covered_to)}")]
+    )
     for begins, ends in history.zeros:
         period = {"period_from": f"{june(begins)}", "period_to": f"{june(ends)}"}
         await tx.run(

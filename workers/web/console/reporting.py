@@ -12,7 +12,7 @@ from handlers.dispensing.days.deadlines import Overdue, iter_overdue_dispensers
 from handlers.secrets.held_messages import load_held_submissions
 from messages.values.date_display import format_date
 from store.contract import Transaction
-from store.dispensing import dispensers, submissions
+from store.dispensing import dispenser_histories, dispensers, submissions
 from workers.web.console import safe_text
 from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
@@ -44,7 +44,7 @@ async def _read_reporting(tx: Transaction, programme: Programme, today: date) ->
     held = await load_held_submissions(tx, programme.vault)
     batches = iter_overdue_dispensers(tx, today, programme.policy, held=held)
     overdue = [pharmacy async for batch in batches for pharmacy in batch]
-    histories = await dispensers.load_histories(tx, [pharmacy.dispenser for pharmacy in overdue])
+    histories = await dispenser_histories.load_histories(tx, [pharmacy.dispenser for pharmacy in overdue])
     closed_overdue_count = sum(history.closed_on is not None for history in histories.values())
     return _Reporting(
         pharmacy_count=await dispensers.count_reporting(tx) + closed_overdue_count,

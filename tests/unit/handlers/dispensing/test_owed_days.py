@@ -12,7 +12,7 @@ from handlers.dispensing.days.coverage import find_missing_periods
 from handlers.dispensing.days.deadlines import check_overdue
 from handlers.program.policy import Policy
 from messages.dispenser import DispenserRegistered
-from store.dispensing.dispensers import OverdueDispenser
+from store.dispensing.dispensers import DispenserHistory
 from store.dispensing.reporting_gaps import Gap
 
 DAY = timedelta(days=1)
@@ -28,7 +28,7 @@ def is_owed(day: date, earlier_weeks: str, *, closing_days=frozenset(), **fields
     marks = {day - WEEK * weeks: mark for weeks, mark in enumerate(reversed(earlier_weeks), start=1)}
     fills = {earlier - DAY: 1 for earlier in marks}
     fills |= {earlier: int(mark) for earlier, mark in marks.items() if mark in "123456789"}
-    pharmacy = OverdueDispenser(
+    pharmacy = DispenserHistory(
         "A", "A", "pharmacy", "A", "", "", "", "", covered_to=day - DAY, closed_on=None, zero_periods=(), fills=fills,
         exemptions=tuple((earlier, earlier) for earlier, mark in marks.items() if mark == "x"),
         gaps=tuple(Gap("A", earlier, earlier, 1, "") for earlier, mark in marks.items() if mark == "?"), **fields,
@@ -78,7 +78,7 @@ def test_the_state_s_own_closing_day_is_not_owed(day):
     ("first_day", "last_day", "is_overdue"), [(9, 9, True), (9, 10, False), (10, 11, False), (11, 11, True)]
 )
 def test_the_follow_up_of_earlier_days_pauses_only_during_an_exemption(first_day, last_day, is_overdue):
-    pharmacy = OverdueDispenser(
+    pharmacy = DispenserHistory(
         "A", "A", "pharmacy", "A", "", "", "", "", covered_to=date(2026, 6, 1), closed_on=None, zero_periods=(),
         exemptions=((date(2026, 6, first_day), date(2026, 6, last_day)),),
     )  # fmt: skip
@@ -91,7 +91,7 @@ def test_a_quiet_holiday_does_not_end_the_saturdays_that_are_owed():
 
 @pytest.mark.parametrize(("go_live_day", "first_owed_days"), [(1, [2]), (14, [14]), (15, [])])
 def test_a_veterinarian_s_first_week_begins_on_the_go_live_date(go_live_day, first_owed_days):
-    veterinarian = OverdueDispenser(
+    veterinarian = DispenserHistory(
         "A", "A", "veterinarian", "A", "", "", "", "", covered_to=date(2026, 6, 1), closed_on=None, zero_periods=(),
         exemptions=(),
     )  # fmt: skip
