@@ -131,7 +131,10 @@ def _were_told_apart(ids: Iterable[str], other_ids: Iterable[str]) -> bool:
 
 
 def _append_text(stored_text: str, text: str) -> str:
-    return stored_text if text in stored_text else f"{stored_text}\n\n{text}".lstrip()
+    """Append a user's text as a paragraph, unless it repeats whole paragraphs."""
+    text = text.lstrip()
+    is_repeated = f"\n\n{text}\n\n" in f"\n\n{stored_text}\n\n"
+    return stored_text if is_repeated or not text else f"{stored_text}\n\n{text}".lstrip()
 
 
 def _choose_stored_ids(patient_id: str, other_id: str, existing: Sequence[Proposal]) -> tuple[str, str]:

@@ -149,6 +149,16 @@ async def test_a_user_reports_two_persons_in_one_report(office: SearchOffice) ->
     assert {person.zip for person in done.persons} == {"06103", "06510"}
 
 
+async def test_a_note_is_kept_even_if_an_earlier_one_contains_its_words(office: SearchOffice) -> None:
+    """Only a note that is repeated in full is left out."""
+    await office.fills("Maria", "Sample", BORN)
+    await office.ask("ADA", "Maria", "Sample", BORN, request_id="P-1")
+    for text in (" not the same person", "same person", " not the same person", "same person", None):
+        assert await office.send(PatientMixReported(request_id="P-1", requester="ADA", text=text)) == DONE
+    (mix_up,) = await proposals(office)
+    assert mix_up.text == "not the same person\n\nsame person"
+
+
 async def test_persons_told_apart_are_compared_with_others_again(office: SearchOffice) -> None:
     """The first proposal names the id that both share. The later ones name one person each."""
     await office.fills("Maria", "Sample", BORN)
