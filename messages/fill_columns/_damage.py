@@ -20,8 +20,7 @@ from messages.fill_columns._columns import (
     INDEX,
     get_asap_type,
 )
-from messages.sheets.cells import SCIENTIFIC_NOTATION
-from messages.values.identifiers import NCPDP_LENGTH, is_digits
+from messages.values.identifiers import NCPDP_LENGTH, is_digits, is_rounded
 
 _LONG_NUMBERS: Final = ("prescription_number", "product_id", "dispenser.npi", "prescriber.npi")
 _LONG_NUMBER_INDEXES: Final = tuple(INDEX[column] for column in _LONG_NUMBERS)
@@ -64,7 +63,7 @@ def remove_formatting(number: str) -> str:
 def check_numbers(cells: Sequence[str], ndc_digits: int) -> None:
     """Raise ``WrongCell`` for a number that a spreadsheet has rounded or stripped of its leading zeros."""
     for index in _LONG_NUMBER_INDEXES:
-        if "E+" in cells[index] and SCIENTIFIC_NOTATION.fullmatch(cells[index]):
+        if "E+" in cells[index] and is_rounded(cells[index]):
             raise WrongCell(COLUMNS[index], f"a spreadsheet has rounded this number. {_REMEDY}")
 
     product_id = cells[INDEX["product_id"]]

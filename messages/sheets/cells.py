@@ -9,9 +9,9 @@ from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
+from messages.values.identifiers import is_rounded
 from messages.values.typed import MONTH_NUMBERS, read_date
 
-SCIENTIFIC_NOTATION: Final = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 _BREAKS: Final = re.compile(r"[\t\r\n]+")
 _TIME: Final = re.compile(
     r"[ T](?P<hour>\d{1,2})[:.](?P<minute>\d\d)(?:[:.](?P<second>\d\d)(?:[.:,](?P<fraction>\d+))?)?"
@@ -56,7 +56,7 @@ def format_cell(value: object) -> str:
 
 def parse_text(text: str) -> str:
     """Return the text on one line. Refuse a long number that a spreadsheet has rounded, such as ``1.23457E+09``."""
-    if SCIENTIFIC_NOTATION.fullmatch(text):
+    if is_rounded(text):
         raise ValueError(ROUNDED)
     return _BREAKS.sub(" ", text)
 

@@ -6,6 +6,8 @@ Identifier) identifies a health care provider, an NCPDP number a pharmacy, and a
 
 from __future__ import annotations
 
+import re
+
 DEA_LENGTH = 9
 NPI_LENGTH = 10
 NCPDP_LENGTH = 7
@@ -18,11 +20,17 @@ _NPI_PREFIX_SUM = 24
 _DOUBLED = str.maketrans("0123456789", "0246813579")
 """For each digit, the sum of the digits of its double, as Luhn needs it."""
 _NDC_GROUPS = {11: (5, 4, 2), 12: (6, 4, 2)}
+_SCIENTIFIC_NOTATION = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
 
 
 def is_digits(text: str) -> bool:
     """Return whether the text has only ASCII digits. ``str.isdigit`` alone also accepts ``²``."""
     return text.isascii() and text.isdigit()
+
+
+def is_rounded(text: str) -> bool:
+    """Return whether a spreadsheet has rounded a long number, as in ``1.23457E+09`` or ``1E+11``."""
+    return _SCIENTIFIC_NOTATION.fullmatch(text) is not None
 
 
 def dea_is_valid(text: str) -> bool:
