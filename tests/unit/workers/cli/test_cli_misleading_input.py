@@ -46,7 +46,7 @@ def test_an_argument_without_effect_is_named(pmp, command, code, notice):
 @pytest.mark.long
 def test_help_is_wrapped_only_once(pmp, monkeypatch):
     monkeypatch.setenv("COLUMNS", "400")
-    assert "or if the database has been used" in pmp("recover", "--help")[1]
+    assert "If the journal has a gap" in pmp("recover", "--help")[1]
 
 
 def test_a_command_that_is_wider_than_the_terminal_is_broken_only_in_a_table():
