@@ -86,9 +86,10 @@ class Layout:
 
     def apply(self, columns: Columns) -> list[Entry]:
         """Return the entries of a list that has these columns. A part under another header needs a known one."""
+        main_labels = self._main_section.labels  # The next page of a report repeats them.
         entries = []
         for section in self._sections:
-            section_columns = columns if self._has_main_header(section) else read_known_header(section)
+            section_columns = columns if section.labels == main_labels else read_known_header(section)
             if section_columns is None:
                 entries += [Entry(line, problem=UNCLEAR_COLUMNS) for line in section.lines]
             else:
@@ -100,10 +101,6 @@ class Layout:
     def _main_section(self) -> Section:
         """Return the first section with a date. The user selects the columns of this one."""
         return next((section for section in self._sections if section.dated), self._sections[0])
-
-    def _has_main_header(self, section: Section) -> bool:
-        """Return whether a section is the main one, or repeats its header, as the next page of a report does."""
-        return section.labels == self._main_section.labels
 
     def _read_without_asking(self) -> list[Entry] | None:
         main = self._main_section

@@ -92,8 +92,9 @@ async def _find_recipients(
 
 async def _find_upload_recipients(context: Context, uploader: str, contacts: Sequence[str]) -> Sequence[str]:
     """Return the pharmacy's contacts, or else the uploader, as long as that person is still any pharmacy's contact."""
-    is_still_contact = bool(await dispensers.load_by_contact(context.tx, uploader))
-    return contacts or ([uploader] if is_still_contact else [])
+    if contacts:
+        return contacts
+    return [uploader] if await dispensers.load_by_contact(context.tx, uploader) else []
 
 
 async def _find_registered_recipients(context: Context, sender: str, dispenser: Dispenser | None) -> Sequence[str]:
