@@ -46,8 +46,14 @@ def needs_a_sale(day: date, volumes: Mapping[date, DayVolume]) -> bool:
     """Return whether the reported days before a day show that it must have had a sale. Later days change nothing."""
     earlier = {other: volume for other, volume in volumes.items() if day - _COMPARED <= other < day}
     # The fills of the last few days have not all been picked up, so those days' sales are the better count.
-    weekday_counts = [max(one.fills, one.sales or 0) for other, one in earlier.items() if other.weekday() < SATURDAY]
+    weekday_counts = [
+        max(volume.fills, volume.sales or 0) for other, volume in earlier.items() if other.weekday() < SATURDAY
+    ]
     if len(weekday_counts) < _WEEKDAYS_MIN or median(weekday_counts) < BUSY_FILLS_MIN:
         return False
-    sales = [one.sales for other, one in earlier.items() if other.weekday() == day.weekday() and one.sales is not None]
+    sales = [
+        volume.sales
+        for other, volume in earlier.items()
+        if other.weekday() == day.weekday() and volume.sales is not None
+    ]
     return bool(sales) and median(sales) >= _SAME_DAY_SALES_MIN

@@ -74,7 +74,7 @@ async def check_reported_days(
     cutoff = compute_overdue_cutoff("pharmacy", today, policy)
     incomplete = await dispenser_histories.load_incomplete(tx, set(registered_numbers.values()), cutoff)
     histories = {number: incomplete[known] for number, known in registered_numbers.items() if known in incomplete}
-    awaited_periods = await failed_files.load_awaited_periods(tx, {one.dispenser for one in histories.values()})
+    awaited_periods = await failed_files.load_awaited_periods(tx, {history.dispenser for history in histories.values()})
     updated = {number: pharmacy.model_copy(update={"overdue_days": 0}) for number, pharmacy in pharmacies.items()}
     cautions: dict[str, Caution] = {}
     for number, history in histories.items():
@@ -112,7 +112,7 @@ def _choose_reported_dates(
 
 
 def _select_overlapping(missing: Sequence[MissingPeriod], period: Period) -> list[MissingPeriod]:
-    return [one for one in missing if one.days[0] <= period.to_on and one.days[-1] >= period.from_on]
+    return [gap for gap in missing if gap.days[0] <= period.to_on and gap.days[-1] >= period.from_on]
 
 
 def _collect_days(periods: Iterable[tuple[date, date]], within: Period) -> set[date]:
