@@ -11,7 +11,7 @@ from datetime import date, timedelta
 from functools import partial
 
 from handlers.digest import DigestContext, DigestEntry
-from handlers.dispensing._digest_rows import is_dashboard, load_pharmacy_names
+from handlers.dispensing._digest_rows import load_pharmacy_names
 from handlers.dispensing.feedback.failed_files import merge_failed_files, name_file
 from handlers.program.dates import format_count
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages, load_held_submissions
@@ -70,7 +70,7 @@ async def _list_rejected_records(context: DigestContext, errors: Sequence[Uncorr
 def _describe_failed_file(context: DigestContext, error: UncorrectedSubmission, name: str | None) -> DigestEntry:
     problem = f"{name_file(error)} failed on {format_date(error.reported_on)} and has not been resubmitted"
     entry = _build_error_entry(error)
-    if is_dashboard(context):
+    if context.is_dashboard:
         return entry(problem, reference=str(error.seq), name=name or f"File from {error.sender}")
     pharmacy = f"{name} ({error.dispenser})" if name else error.dispenser or "Unknown or multiple pharmacies"
     return entry(f"{pharmacy}, submitted by {{by}}: {problem}", by=error.sender)
@@ -80,7 +80,7 @@ def _describe_rejected_records(context: DigestContext, error: UncorrectedSubmiss
     file_label = error.file_name or error.transaction_control
     problem = f"{format_count(error.errors, 'record')} awaiting correction since {format_date(error.reported_on)}"
     entry = _build_error_entry(error)
-    if is_dashboard(context):
+    if context.is_dashboard:
         unnamed = f"Pharmacy ID {error.dispenser}" if error.dispenser else f"File from {error.sender}"
         return entry(problem, reference=str(error.seq), name=name or unnamed)
     pharmacy = error.dispenser or name or "Multiple pharmacies"

@@ -34,11 +34,6 @@ _PROTECTION_REASONS = {
 }
 
 
-def is_dashboard(context: DigestContext) -> bool:
-    """Return whether the rows are for the Dashboard. Only its periods include today."""
-    return context.includes_today
-
-
 async def load_pharmacy_names(context: DigestContext, numbers: Collection[str]) -> Mapping[str, str]:
     """Return the name of the registered pharmacy for each of these numbers that has one."""
     register = await dispensers.load_by_number(context.tx, numbers) or {}
@@ -48,7 +43,7 @@ async def load_pharmacy_names(context: DigestContext, numbers: Collection[str]) 
 def describe_possible_program(context: DigestContext, program: PossibleProgram) -> DigestEntry:
     """Return the row of a registered dispenser that may be a treatment program."""
     reason = _PROTECTION_REASONS[program.status]
-    text = reason[0].upper() + reason[1:] if is_dashboard(context) else f"{program.name}: {reason}"
+    text = reason[0].upper() + reason[1:] if context.is_dashboard else f"{program.name}: {reason}"
     return DigestEntry(text, reference=program.number, name=program.name)
 
 
@@ -57,7 +52,7 @@ def describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, 
     state = "now registered" if pharmacy.is_registered else "not registered"
     records = f"{format_count(pharmacy.records, 'record')} rejected since {format_date(pharmacy.reported_on)}"
     entry = partial(DigestEntry, item=f"{pharmacy.dispenser} {pharmacy.sender}", since=pharmacy.reported_on)
-    if is_dashboard(context):
+    if context.is_dashboard:
         text = f"{records} (submitted by {pharmacy.sender}); the pharmacy is {state}"
         return entry(text, reference=pharmacy.dispenser, name=name or f"Pharmacy ID {pharmacy.dispenser}")
     return entry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
@@ -83,7 +78,7 @@ def describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     if is_task and overdue.missing_fills:
         problem += f" (about {overdue.missing_fills:,.0f} prescriptions)"
     entry = partial(DigestEntry, item=overdue.dispenser, since=overdue.due_on, is_late=is_task)
-    if is_dashboard(context):
+    if context.is_dashboard:
         return entry(_join("; ", problem, contact), reference=overdue.number, name=overdue.name)
     if not is_task:  # A large site's Dashboard shows the email's rows of a standing list, so they need their link.
         return entry(f"{_join(', ', overdue.name, contact)}: {problem}", reference=overdue.number)
@@ -103,7 +98,7 @@ def describe_call(
     """Return a task for which an administrator calls a pharmacy."""
     contact = _join(", ", pharmacy.contact_phone, pharmacy.contact_email)
     entry = partial(DigestEntry, task=task, newest=newest, item=task or pharmacy.dispenser)
-    if is_dashboard(context):
+    if context.is_dashboard:
         return entry(_join("; ", problem, contact), reference=pharmacy.number, name=pharmacy.name)
     whom_to_call = _join(", ", f"{pharmacy.name} ({pharmacy.number})", contact)
     return entry(f"{whom_to_call}: {problem}")
@@ -113,7 +108,7 @@ def describe_unreachable_sender(context: DigestContext, sender: str, files: int)
     """Return the row of a sender whose file status reports went to nobody."""
     text = f"{format_count(files, 'file status report')} not sent"
     entry = partial(DigestEntry, item=sender, newest=context.today.isoformat())  # Each email has other files.
-    return entry(text, reference=sender, name=sender) if is_dashboard(context) else entry(f"{sender}: {text}")
+    return entry(text, reference=sender, name=sender) if context.is_dashboard else entry(f"{sender}: {text}")
 
 
 def _join(separator: str, *parts: str) -> str:

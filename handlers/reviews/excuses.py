@@ -114,7 +114,7 @@ async def _may_differ_by_records(tx: Transaction, candidate: _Candidate) -> bool
         other_variants = other.forms
         await load_value_frequencies(tx, own_variants | other_variants, counts)  # This adds to ``counts``.
         verdicts = [compare(own, variant, counts) for own, variant in product(own_variants, other_variants)]
-        if any(map(_shows_two_people, verdicts)) or not any(_shows_one_person(one, counts) for one in verdicts):
+        if any(map(_shows_two_people, verdicts)) or not any(_shows_one_person(verdict, counts) for verdict in verdicts):
             return True
     return False
 
@@ -128,19 +128,18 @@ async def _was_kept_apart(tx: Transaction, candidate: _Candidate) -> bool:
 
 
 def _shows_two_people(verdict: ComparisonResult) -> bool:
-    _last, _first, _birth, sex, _middle, _suffix, _number = verdict.levels
-    return verdict.is_contradicted or sex == "other"
+    return verdict.is_contradicted or verdict.field_levels.sex == "other"
 
 
 def _shows_one_person(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
     """Return whether alerts count two records together, unless they have twins' names and no common ID number."""
-    _last, _first, _birth, _sex, _middle, _suffix, number = verdict.levels
+    number = verdict.field_levels.identity_number
     return verdict.counts_together and (number == "equal" or not _has_names_of_twins(verdict, counts))
 
 
 def _has_names_of_twins(verdict: ComparisonResult, counts: ValueFrequencies) -> bool:
     """Return whether the first names are two names in their own right, like Maria and Marie but unlike Cheryl and Cheryyl."""
-    _last, first, _birth, _sex, _middle, _suffix, _number = verdict.levels
+    first = verdict.field_levels.first_name
     names = ["".join(variant.first) for variant in verdict.forms]
     if first == "equal" or (first == "nickname" and not differ_by_typo(*names)):
         return False

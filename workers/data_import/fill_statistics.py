@@ -10,6 +10,7 @@ from typing import Final
 
 from handlers.patients.names import name_words
 from messages.asap.fields import ANIMAL, resolve_species
+from messages.asap.positions import PAT_ANIMAL_NAME, PAT_FIRST_NAME, PAT_LAST_NAME, PAT_NAMES, PAT_SPECIES
 from messages.asap.values import Record
 from messages.import_ import ImportedRows
 from workers.data_import.batches import ReadBatch
@@ -17,13 +18,6 @@ from workers.data_import.batches import ReadBatch
 _HASHES_MAX: Final = 20_000
 """About 2 MB. Beyond that, an estimate is within three percent."""
 _HASH_BYTES: Final = 8
-
-# The numbers of fields in PAT, the patient segment of an ASAP record.
-_LAST_NAME: Final = 7
-_FIRST_NAME: Final = 8
-_ALL_NAMES: Final = slice(7, 12)
-_SPECIES: Final = 20
-_ANIMAL_NAME: Final = 23
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,12 +44,12 @@ class FillSummary:
 
 def is_for_animal(record: Record) -> bool:
     """Return whether a fill is stored as an animal's."""
-    return resolve_species(record.pat[_SPECIES], record.pat[_ANIMAL_NAME], record.pat[_ALL_NAMES]) == ANIMAL
+    return resolve_species(record.pat[PAT_SPECIES], record.pat[PAT_ANIMAL_NAME], record.pat[PAT_NAMES]) == ANIMAL
 
 
 def build_patient_key(record: Record) -> str:
     """Return the name and date of birth of a fill's patient, or of the animal's owner, however the name is typed."""
-    return f"{name_words(record.pat[_LAST_NAME])}{name_words(record.pat[_FIRST_NAME])}{record.born_on}"
+    return f"{name_words(record.pat[PAT_LAST_NAME])}{name_words(record.pat[PAT_FIRST_NAME])}{record.born_on}"
 
 
 class _Distinct:

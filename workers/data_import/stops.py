@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final, Literal, NamedTuple, get_args, get_origin
 
 from messages.asap.fields import ANIMAL, resolve_species
+from messages.asap.positions import PAT_ANIMAL_NAME, PAT_SPECIES
 from messages.asap.table import get_field
 from messages.asap.values import Record
 from messages.fill_columns import FIELDS, INGREDIENTS
@@ -28,11 +29,6 @@ _ROWS_MIN: Final = 2
 _OWNERS_MIN: Final = 3
 """The fills of one pet, or of two with the same name, may be most of a small file."""
 _ANIMAL_NAME: Final = "patient.animal_name"
-
-_SPECIES_FIELD: Final = 20
-"""PAT20, in the patient segment of an ASAP record."""
-_ANIMAL_NAME_FIELD: Final = 23
-"""PAT23."""
 _DATE_FORMATS: Final = ("%d.%m.%Y", "%Y.%m.%d", "%m%d%Y")
 """Usual forms that need a ``date_format``."""
 
@@ -139,8 +135,8 @@ def _find_placeholder_animal_names(survey: FileSurvey, sample: Profile) -> Itera
     for batch in survey.sample:
         for fill in batch.fills:
             # The species field alone does not say so, which means that only the name made this an animal's fill.
-            if is_for_animal(fill) and resolve_species(fill.pat[_SPECIES_FIELD], "") != ANIMAL:
-                animal_name = fill.pat[_ANIMAL_NAME_FIELD].casefold()
+            if is_for_animal(fill) and resolve_species(fill.pat[PAT_SPECIES], "") != ANIMAL:
+                animal_name = fill.pat[PAT_ANIMAL_NAME].casefold()
                 source_row = batch.origins[fill.line]  # A record's "line" is its index in the batch.
                 by_name[animal_name].append((source_row.line, fill))
     for fills in by_name.values():

@@ -18,6 +18,7 @@ from typing import Any, Final, NamedTuple
 from handlers.operations.operator_alerts import sanitize_kind
 from messages.envelope import Envelope, Key
 from messages.message import Message, sealed_fields
+from messages.values.operators import OPERATOR_PREFIX
 from store.contract import Transaction
 from store.recovery import changes
 from store.recovery.changes import ChangedRow
@@ -34,7 +35,6 @@ _ACCEPTED: Final = ("done",)
 _REJECTED: Final = ("refused", "dead")
 _WAITING: Final = ("waiting",)
 _JOB_PREFIX: Final = "sweep:"
-_OPERATOR_PREFIX: Final = "operator:"
 
 
 class _Author(NamedTuple):
@@ -168,7 +168,7 @@ class LaterWork:
 
 def is_job_or_command(audit_entry: Mapping[str, str]) -> bool:
     """Return whether a row of the audit trail is that of a scheduled job or of an operator."""
-    return audit_entry["actor"].startswith((_JOB_PREFIX, _OPERATOR_PREFIX))
+    return audit_entry["actor"].startswith((_JOB_PREFIX, OPERATOR_PREFIX))
 
 
 def _build_author(audit_entry: Mapping[str, str], offset: int) -> _Author:

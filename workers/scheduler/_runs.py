@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
-from datetime import UTC, date, datetime, time, timedelta
+from datetime import UTC, date, datetime, timedelta
 
 from handlers.context import Context, Programme
 from handlers.operations.alert_keys import name_job_component
@@ -35,7 +35,7 @@ class RunContext:
 
     def end_of_day_or_now(self, day: date) -> datetime:
         """Return the end of a local day, or the current time if the day has not ended."""
-        midnight = datetime.combine(day + timedelta(days=1), time(0), tzinfo=self.programme.policy.zone)
+        midnight = self.programme.policy.day_begins(day + timedelta(days=1))
         return min(self.clock(), midnight.astimezone(UTC))
 
     async def write_step(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:

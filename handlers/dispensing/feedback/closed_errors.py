@@ -14,7 +14,7 @@ from handlers.program.dates import clip_periods, describe_periods
 from handlers.registry import handles
 from messages.dispenser import DispenserErrorsClosed, ErrorsOfFile
 from store.dispensing import dispenser_histories, dispensers, reporting_gaps, submissions
-from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
+from store.dispensing.dispensers import Dispenser, Period
 
 _Context = HandlerContext[DispenserErrorsClosed]
 
@@ -54,7 +54,7 @@ async def _cover_confirmed_days(context: _Context, number: str) -> None:
     dispenser = await dispensers.get(context.tx, number)
     if dispenser is None:
         raise UNKNOWN
-    history = await _lock_history(context, dispenser.dispenser)
+    history = await dispenser_histories.lock_history(context.tx, dispenser.dispenser)
     days = await find_zero_days(context, history, through=context.received_on)
     periods = days.confirm(context.message.missing_periods or ())
     await _record_nothing_dispensed(context, dispenser, periods, settled_seq=context.seq)
@@ -73,17 +73,12 @@ async def _cover_gaps_of_error(context: _Context, errors: ErrorsOfFile) -> int:
     gaps = await reporting_gaps.load_for_error(context.tx, errors.file, errors.number)
     if not gaps:
         return 0
-    history = await _lock_history(context, gaps[0].dispenser)
+    history = await dispenser_histories.lock_history(context.tx, gaps[0].dispenser)
     days = await find_zero_days(context, history, through=history.covered_to)
     periods = [period for gap in gaps for period in clip_periods(days.coverable, *gap.period)]
     if periods and (dispenser := await dispensers.get(context.tx, history.number)):
         await _record_nothing_dispensed(context, dispenser, periods, settled_seq=errors.file)
     return len(periods)
-
-
-async def _lock_history(context: _Context, dispenser_key: str) -> DispenserHistory:
-    (history,) = (await dispenser_histories.lock_histories(context.tx, [dispenser_key])).values()
-    return history
 
 
 async def _record_nothing_dispensed(

@@ -61,7 +61,7 @@ async def _choose_periods(context: _Context, dispenser: Dispenser) -> list[Perio
     has_list = message.missing_periods is not None
     if not has_list and not message.is_from_form:
         return whole_period
-    (history,) = (await dispenser_histories.lock_histories(context.tx, [dispenser.dispenser])).values()
+    history = await dispenser_histories.lock_history(context.tx, dispenser.dispenser)
     if message.missing_periods:
         days = await find_zero_days(context, history, through=context.received_on)
         return days.confirm(message.missing_periods)
