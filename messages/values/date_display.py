@@ -5,7 +5,9 @@ Every page, email, error and command uses these functions. Logs, JSON and CSV fi
 
 from __future__ import annotations
 
-from datetime import date, datetime, time, tzinfo
+from contextlib import suppress
+from datetime import UTC, date, datetime, time, tzinfo
+from itertools import product
 
 
 def format_date(day: date, *, weekday: bool = False, short: bool = False, year: bool = True) -> str:
@@ -46,3 +48,20 @@ def format_datetime(
     """Return a date and time such as ``December 27, 2026, 11:41 PM EST``, in ``zone`` or else in the timestamp's own zone."""
     local = timestamp if zone is None else timestamp.astimezone(zone)
     return f"{format_date(local, weekday=weekday, short=short)}, {format_time(local, seconds=seconds)}"
+
+
+def read_datetime(text: str, zone: tzinfo) -> datetime:
+    """Read a time in ISO 8601, or one that was copied from ``format_datetime``, in ``zone`` or in UTC.
+
+    The name of the time zone distinguishes the two hours that read alike when the clocks go back.
+
+    Raises:
+        ValueError: The text is in neither form, or names another time zone.
+    """
+    wall_time, _, zone_name = " ".join(text.split()).rpartition(" ")
+    for month, clock, named_zone, fold in product(("%b", "%B"), ("%I:%M:%S", "%I:%M"), (zone, UTC), (0, 1)):
+        with suppress(ValueError):
+            parsed = datetime.strptime(wall_time, f"{month} %d, %Y, {clock} %p").replace(tzinfo=named_zone, fold=fold)
+            if parsed.tzname() == zone_name:
+                return parsed
+    return datetime.fromisoformat(text)

@@ -9,7 +9,7 @@ from __future__ import annotations
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import UTC, datetime, tzinfo
 from typing import Any
 
 from messages.values.date_display import format_datetime
@@ -60,14 +60,14 @@ class MessageHistory:
     attempts: tuple[PastAttempt, ...] = ()
 
 
-async def trace(tx: Transaction, reference: str, *, limit: int = 20) -> tuple[MessageHistory, ...]:
+async def trace(tx: Transaction, reference: str, *, limit: int = 20, zone: tzinfo = UTC) -> tuple[MessageHistory, ...]:
     """Return what happened to the messages with this ID. Another sender or another content makes another message.
 
     If there is none, return the newest messages about this ticket, registration, account, transaction number or file.
     """
     rows = await tx.rows("overview.messages", message_id=reference)
     rows = rows or await tx.rows("overview.messages_about", reference=reference, most=limit)
-    return tuple([await build_history(tx, row) for row in rows])
+    return tuple([await build_history(tx, row, zone) for row in rows])
 
 
 async def trace_in_backlog(tx: Transaction, message_id: str) -> tuple[MessageHistory, ...]:
@@ -103,8 +103,8 @@ async def newest(tx: Transaction, *, before: int = _AFTER_ALL_ROWS, limit: int) 
     return await tx.rows("overview.newest", before=before, most=limit)
 
 
-async def build_history(tx: Transaction, message: Row) -> MessageHistory:
-    """Return the history of the message with this inbox row, with its events in order."""
+async def build_history(tx: Transaction, message: Row, zone: tzinfo = UTC) -> MessageHistory:
+    """Return the history of the message with this inbox row, with its events in order. Their texts give times in ``zone``."""
     seq = message["seq"]
     summary = f"{message['kind']}, {message['body_bytes']} bytes, from {message['sender']}"
     events = [Event(parse_timestamp(message["received_at"]), "received", summary)]
@@ -116,7 +116,7 @@ async def build_history(tx: Transaction, message: Row) -> MessageHistory:
         events += await _load_operator_actions(tx, f"dead letter {row['no']}")
     # Replaying a dead letter defers its message, so both events have the same time. The sort below is stable, which keeps
     # the operator's replay first.
-    events += [_describe_deferral(row) for row in await tx.rows("deferred.of_message", seq=seq)]
+    events += [_describe_deferral(row, zone) for row in await tx.rows("deferred.of_message", seq=seq)]
     # The column ``answer`` is the stored reply to the sender, and ``settled_at`` is NULL if the outcome was stored on
     # receipt.
     explanation = _explain_outcome(message["answer"])
@@ -144,11 +144,11 @@ def _describe_dead_letter(row: Row) -> Event:
     return Event(parse_timestamp(row["died_at"]), "dead", text)
 
 
-def _describe_deferral(row: Row) -> Event:
-    due_at = format_datetime(parse_timestamp(row["due_at"]))
+def _describe_deferral(row: Row, zone: tzinfo) -> Event:
+    due_at = format_datetime(parse_timestamp(row["due_at"]), zone)
     text = f"{row['text']} ({row['code']}) Attempts: {row['attempts']}. Next attempt: {due_at}."
     if row["code"] not in RETRIED:  # A failing message runs out of attempts long before this time.
-        text += f" Final attempt: {format_datetime(parse_timestamp(row['gives_up_at']))}."
+        text += f" Final attempt: {format_datetime(parse_timestamp(row['gives_up_at']), zone)}."
     return Event(parse_timestamp(row["deferred_at"]), "deferred", text)
 
 

@@ -128,7 +128,7 @@ async def follows_one_message(system: RunningSystem) -> None:
 def steps(trace: Printed) -> list[str]:
     """Return what happened to a message, in order."""
     events = trace.out.partition("Attempts:\n")[0]
-    return [line.partition(" UTC  ")[2].split()[0] for line in events.splitlines() if " UTC  " in line]
+    return [match[1] for match in re.finditer(r"[AP]M E[SD]T  (\S+)", events)]
 
 
 async def replays_one_message(system: RunningSystem) -> None:

@@ -7,8 +7,9 @@ import shutil
 import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
+from contextvars import ContextVar
 from dataclasses import asdict, dataclass, is_dataclass
-from datetime import UTC, date, datetime
+from datetime import UTC, date, datetime, tzinfo
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, TypeVar
 
@@ -28,9 +29,12 @@ _PIPE_WIDTH = 10_000
 _LAST_COLUMN_MIN_WIDTH = 32
 """The last column of a table is a text. It gets its own line if less than this is left for it."""
 
+display_zone: ContextVar[tzinfo] = ContextVar("display_zone", default=UTC)
+"""The time zone of the times that people read. It is the program's once the command has loaded the settings."""
+
 
 def format_stored_timestamp(text: str) -> str:
-    """Format a stored UTC timestamp for a table, as in ``Nov 24, 2026, 3:59:42 PM UTC``. It may also be only a date."""
+    """Format a stored UTC timestamp for a table, as in ``Nov 24, 2026, 3:59:42 PM EST``. It may also be only a date."""
     if len(text) <= len("2026-11-24"):
         return format_stored_date(text, short=True)
     timestamp = datetime.fromisoformat(text)
@@ -39,8 +43,8 @@ def format_stored_timestamp(text: str) -> str:
 
 
 def format_table_time(timestamp: datetime, *, seconds: bool = True) -> str:
-    """Format a time for a table. It is shown in UTC, like the logs."""
-    return format_datetime(timestamp, UTC, short=True, seconds=seconds)
+    """Format a time for a table. It is shown in the program's time zone, in which options are read too."""
+    return format_datetime(timestamp, display_zone.get(), short=True, seconds=seconds)
 
 
 def format_stored_date(text: str, *, short: bool = False) -> str:

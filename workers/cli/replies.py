@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import json as jsonlib
 from collections.abc import Mapping
-from datetime import UTC
 
 from messages.answer import Answer
 from messages.values.date_display import format_datetime
 from workers.cli.output import (
+    display_zone,
     format_stored_date,
     print_line,
     print_table,
@@ -32,7 +32,7 @@ def print_reply(name: str, answer: Answer) -> None:
         print_wrapped(f"{error.field}: {error.text} ({error.code})", indent="  ", rest="    ")
     if answer.until is not None:
         print_line(
-            f"  The message is deferred until {format_datetime(answer.until, UTC)} at the latest. Run "
+            f"  The message is deferred until {format_datetime(answer.until, display_zone.get())} at the latest. Run "
             f"`pmp trace {answer.message_id}` for details."
         )
     if answer.status == "failed":

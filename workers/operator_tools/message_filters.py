@@ -10,6 +10,7 @@ from datetime import UTC, datetime, tzinfo
 from typing import Final
 
 from messages.message import kinds
+from messages.values.date_display import read_datetime
 from store.contract import Store, Transaction
 from store.messaging import message_search
 from store.messaging.message_search import RECEIVED, UNKNOWN_KIND, Search, SearchPage, WrongFilter
@@ -78,7 +79,7 @@ def _parse_time(field: str, text: str, zone: tzinfo, *, fold: int) -> datetime |
     if not text:
         return None
     try:
-        parsed = datetime.fromisoformat(text)
+        parsed = read_datetime(text, zone)
     except ValueError:
         raise WrongFilter(
             field, "Enter a date and time such as 2026-01-31T14:30, or a date such as 2026-01-31."

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections import deque
 from dataclasses import dataclass, field
-from datetime import datetime
+from datetime import datetime, tzinfo
 
 from messages.values.date_display import format_datetime
 from store.recovery.journal import JournalHead, RecoveryFinding
@@ -57,21 +57,21 @@ class ChainGaps:
         """Return whether change records with higher numbers, which do not follow the backup's, were made in this period."""
         return any((after is None or after < noted_at) and noted_at <= until for noted_at in self._strays.values())
 
-    def describe(self, restored_until: datetime | None, *, reaches_backup: bool) -> list[RecoveryFinding]:
+    def describe(self, restored_until: datetime | None, zone: tzinfo, *, reaches_backup: bool) -> list[RecoveryFinding]:
         """Return a finding for each reason why restoring the records up to the given time does not restore everything."""
         findings = [
-            self._describe_gap(_format_time(restored_until), reaches_backup=reaches_backup),
+            self._describe_gap(_format_time(restored_until, zone), zone, reaches_backup=reaches_backup),
             self._describe_unreadable(),
-            self._describe_foreign(),
+            self._describe_foreign(zone),
         ]
         return [finding for finding in findings if finding]
 
-    def _describe_gap(self, since: str, *, reaches_backup: bool) -> RecoveryFinding | None:
+    def _describe_gap(self, since: str, zone: tzinfo, *, reaches_backup: bool) -> RecoveryFinding | None:
         if not self.backup.note_id:
             text = "The backup was made before the journal contained change records, so later changes cannot be restored exactly."
             return RecoveryFinding("no_notes", text)
         if self._strays:
-            until = _format_time(min(self._strays.values()))
+            until = _format_time(min(self._strays.values()), zone)
             text = (
                 f"The change records from {since} to {until} are missing, or the database was upgraded or moved to "
                 f"PostgreSQL during that time. Changes made after {since} cannot be restored exactly."
@@ -97,14 +97,14 @@ class ChainGaps:
         )
         return RecoveryFinding("unreadable_notes", text)
 
-    def _describe_foreign(self) -> RecoveryFinding | None:
+    def _describe_foreign(self, zone: tzinfo) -> RecoveryFinding | None:
         times = self._foreign.values()
         if not times:
             return None
-        period = f"from {_format_time(min(times))} to {_format_time(max(times))}"
+        period = f"from {_format_time(min(times), zone)} to {_format_time(max(times), zone)}"
         text = f"Another database used this virtual host {period}. Its changes were not restored."
         return RecoveryFinding("other_database", text)
 
 
-def _format_time(timestamp: datetime | None) -> str:
-    return "the backup" if timestamp is None else format_datetime(timestamp, seconds=True)
+def _format_time(timestamp: datetime | None, zone: tzinfo) -> str:
+    return "the backup" if timestamp is None else format_datetime(timestamp, zone, seconds=True)

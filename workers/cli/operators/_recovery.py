@@ -242,8 +242,8 @@ async def _apply_change_records(settings: Settings, processor: Processor, option
         survey = JournalSurvey(processor, chain)
         has_journal = await survey_journal(settings, survey, options.begins_at, options.branch, quiet=options.quiet)
         with progress_bar("Restoring the changes", PROGRESS_STEPS, quiet=options.quiet) as bar:
-            show_progress = partial(show_share, bar)
-            findings = await chain.restore(show_progress, through=options.branch) if has_journal else [NO_JOURNAL]
+            restore = partial(chain.restore, through=options.branch, zone=settings.programme.zone)
+            findings = await restore(partial(show_share, bar)) if has_journal else [NO_JOURNAL]
     return _AppliedRecords(has_journal=has_journal, chain=chain, survey=survey, findings=findings)
 
 

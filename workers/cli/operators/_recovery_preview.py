@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import datetime
+from datetime import UTC, datetime
 
 from handlers.program.dates import format_count
 from messages.values.date_display import format_datetime
@@ -20,7 +20,7 @@ from store.recovery import comparison, unrouted
 from store.recovery.journal import RecoveryFinding
 from workers.cli.app import require_broker_url
 from workers.cli.operators._journal_survey import NO_JOURNAL, UNKNOWN_BRANCH, survey_journal, widen_to_database_start
-from workers.cli.output import print_json, print_line, print_wrapped
+from workers.cli.output import display_zone, print_json, print_line, print_wrapped
 from workers.command_support.errors import WrongUse
 from workers.recovery.journal import JournalSurvey
 from workers.recovery.journal_checkpoints import NoJournal, open_checkpoints
@@ -73,7 +73,7 @@ async def _build_preview(
             return replace(preview, findings=[NO_JOURNAL])
         if has_continued:
             return preview
-        branches, findings = await chain.preview(through=branch)
+        branches, findings = await chain.preview(through=branch, zone=UTC if quiet else settings.programme.zone)
         return replace(preview, branches=branches, findings=findings)
 
 
@@ -135,7 +135,7 @@ def _print_branch(branch: BranchSummary) -> None:
     print_line(f"Branch {branch.id} {'is idle, and ' if branch.is_idle else ''}{fate}.")
     messages = format_count(branch.messages, "message")
     entries = format_count(branch.audit_entries, "audit entry", "audit entries")
-    ended_at = format_datetime(branch.last_written_at, seconds=True)
+    ended_at = format_datetime(branch.last_written_at, display_zone.get(), seconds=True)
     print_wrapped(
         f"It has {messages} and {entries} since the backup, and last wrote on {ended_at}.", indent="  ", rest="  "
     )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from datetime import UTC
 from typing import Annotated
 
 from cyclopts import Parameter
@@ -42,11 +43,14 @@ async def trace(
 
     Exit code 1: no message was found.
     """
+    settings = load_site_settings()
+    zone = UTC if json else settings.programme.zone
 
     async def find_histories(tx: Transaction) -> tuple[message_history.MessageHistory, ...]:
-        return await message_history.trace(tx, reference) + await message_history.trace_in_backlog(tx, reference)
+        processed = await message_history.trace(tx, reference, zone=zone)
+        return processed + await message_history.trace_in_backlog(tx, reference)
 
-    async with open_existing_store(load_site_settings()) as store:
+    async with open_existing_store(settings) as store:
         histories = await store.read(find_histories)
     if json:
         print_json(histories)

@@ -10,9 +10,11 @@ import sqlite3
 import subprocess
 import sys
 from contextlib import closing
+from contextvars import Context
 from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -36,7 +38,7 @@ from workers.cli.app import (
     exit_code,
 )
 from workers.cli.commands import COMMANDS, EXITS, GROUPS
-from workers.cli.output import format_stored_timestamp, print_table, print_wrapped
+from workers.cli.output import display_zone, format_stored_timestamp, print_table, print_wrapped
 from workers.command_support.terminal import sanitize_text
 from workers.infrastructure.process import EXIT_CODE
 
@@ -337,8 +339,10 @@ def test_ages_are_words(length: timedelta, words: str) -> None:
 
 def test_moments_and_numbers_are_words() -> None:
     """To the second, always with its zone; a date stays a date; one of a thing is not several."""
-    assert format_stored_timestamp("2026-11-24T15:59:42.706484Z") == "Nov 24, 2026, 3:59:42 PM UTC"
-    assert format_stored_timestamp("2026-11-24T15:55") == "Nov 24, 2026, 3:55 PM UTC"
+    command = Context()
+    command.run(display_zone.set, ZoneInfo("America/Chicago"))
+    assert command.run(format_stored_timestamp, "2026-11-24T15:59:42.706484Z") == "Nov 24, 2026, 9:59:42 AM CST"
+    assert command.run(format_stored_timestamp, "2026-11-24T15:55") == "Nov 24, 2026, 9:55 AM CST"
     assert format_stored_timestamp("2026-11-24") == "Nov 24, 2026"
     assert (format_count(1, "attempt"), format_count(3, "attempt")) == ("1 attempt", "3 attempts")
 

@@ -98,7 +98,7 @@ def test_mail_folder(site: Path, pmp: Pmp) -> None:
     assert listed["id"] == "abc1"
     assert "text" not in listed
     assert listed["date"].startswith("2026-11-24T14:00:00")
-    assert "Nov 24, 2026, 2:00:00 PM UTC" in pmp("mail", "list")[1]
+    assert "Nov 24, 2026, 9:00:00 AM EST" in pmp("mail", "list")[1]
     code, out, _ = pmp("mail", "show", "abc")
     assert (code, "The text." in out) == (0, True)
     assert pmp("mail", "show", "zzz")[0] == 1

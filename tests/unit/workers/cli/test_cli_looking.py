@@ -83,7 +83,7 @@ def test_status_tells_a_scheduled_message_from_one_that_is_due(store: Path, pmp:
     change(store, "UPDATE outbox SET due_at = '2020-01-01T11:30:00.000000Z'")
     assert "Outbox: 1 event pending." in pmp("status")[1]
     change(store, "UPDATE outbox SET due_at = '2999-01-01T11:30:00.000000Z'")
-    assert "Outbox: 1 event scheduled (next: Jan 1, 2999, 11:30 AM UTC)." in pmp("status")[1]
+    assert "Outbox: 1 event scheduled (next: Jan 1, 2999, 6:30 AM EST)." in pmp("status")[1]
     change(
         store, "UPDATE outbox SET channel = 'mail', state = 'refused', reply = 'undeliverable: will be retried: 554'"
     )

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import re
 
 
 def test_messages_are_found_page_by_page(store, pmp):
@@ -11,7 +12,18 @@ def test_messages_are_found_page_by_page(store, pmp):
     found = [one["message_id"] for one in first["messages"] + second["messages"]]
     assert (found, second["next_before"]) == (["dropped", "broken", "later", "no", "good"], None)
     code, out, _ = pmp("messages", "--state", "failed")
-    assert (code, "broken" in out, "good" in out, " UTC" in out) == (0, True, False, True)
+    assert (code, "broken" in out, "good" in out, " UTC" in out) == (0, True, False, False)
+
+
+def test_a_printed_time_selects_the_same_moment(store, pmp):
+    (printed,) = re.findall(r"\w+ \d+, \d+, [\d:]+ [AP]M E[SD]T", pmp("messages", "--state", "failed")[1])
+    assert "broken" in pmp("messages", "--since", printed)[1]
+    assert "broken" not in pmp("messages", "--until", printed)[1]
+
+
+def test_a_trace_has_utc_only_in_json(store, pmp):
+    assert re.search(r"Next attempt: [^.]* E[SD]T", pmp("trace", "later")[1])
+    assert re.search(r"Next attempt: [^.]* UTC", pmp("trace", "later", "--json")[1])
 
 
 def test_a_wrong_filter_is_wrong_use(store, pmp):
@@ -20,4 +32,4 @@ def test_a_wrong_filter_is_wrong_use(store, pmp):
 
 
 def test_trace_shows_the_attempts(store, pmp):
-    assert "UTC  1. Rejected: The address is taken." in pmp("trace", "no")[1]
+    assert "T  1. Rejected: The address is taken." in pmp("trace", "no")[1]

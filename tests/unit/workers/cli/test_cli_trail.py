@@ -9,7 +9,6 @@ import pytest
 
 from store.operations import audit
 from tests.unit.workers.cli.filled_store import NOW, Pmp, change, in_store, rows
-from workers.cli.output import format_stored_timestamp
 
 
 def test_rule_60_the_trail_fits_and_shows_who_did_what(store: Path, pmp: Pmp) -> None:
@@ -29,8 +28,9 @@ def test_rule_60_the_newest_are_shown_and_fields_by_table(store: Path, pmp: Pmp)
     first, *fields = out.splitlines()
     assert (code, len(fields) <= 1, "--most" in err) == (0, True, True)
     assert everything[-1]["act"] in first
-    assert first.startswith(format_stored_timestamp(everything[-1]["acted_at"]))
-    assert " UTC  " in first
+    printed_time = first.partition("  ")[0]
+    assert printed_time.endswith(("EST", "EDT"))
+    assert json.loads(pmp("audit", "show", "--since", printed_time, "--json")[1])[-1] == everything[-1]
     changes = json.dumps(
         [["dead_letters.discard", {"state": "a", "decided_at": "b"}], ["outbox.stage", {"state": "c"}]]
     )

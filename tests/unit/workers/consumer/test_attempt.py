@@ -105,4 +105,4 @@ def test_a_message_that_waited_too_long_is_a_dead_letter() -> None:
     decision = decide_after_defer(LATER, None, waited(3, NOW), NOW, POLICY)
     assert isinstance(decision, Dead)
     assert decision.reason.code == "registration_unknown"
-    assert "November 24, 2026, 3:00 PM UTC" in decision.reason.text
+    assert "November 24, 2026, 10:00 AM EST" in decision.reason.text
