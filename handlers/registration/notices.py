@@ -103,10 +103,12 @@ def send_supervisor_requests(
     links: Sequence[SupervisorLink],
     *,
     asked_before: Container[str] = (),
+    has_approval: bool = False,
 ) -> None:
     """Ask each supervisor for approval. Tell the applicant, unless the email about missing documents does so (rule 7).
 
     ``asked_before`` has the IDs of the supervisors who had an earlier request, so that this one needs another key.
+    ``has_approval`` says whether another supervisor has approved, so that the registration does not wait for these.
     """
     template_vars = _deadline_variables(context, registration)
     if registration.state in WAITS_ON_PROGRAMME:
@@ -123,6 +125,8 @@ def send_supervisor_requests(
         )
     if links and registration.state != "documents":  # In that state, the registration waits for documents.
         supervisors: list[JsonValue] = [link.name for link in links]
+        if has_approval:
+            template_vars["has_approval"] = 1
         context.notify(
             "registration.waits_for_supervisor",
             registration.email,

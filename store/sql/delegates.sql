@@ -69,9 +69,9 @@ FROM delegate_links AS l JOIN accounts AS s ON s.account_id = l.supervisor_id
 WHERE (l.delegate_id = :account_id OR l.supervisor_id = :account_id) AND l.state IN ('asked', 'approved') ORDER BY l.no
 
 -- name: roster_since
--- Rule 23: When a supervisor last confirmed the list, or else approved its first delegate. NULL if the list is empty.
--- Closed accounts do not count as delegates.
-SELECT coalesce(max(confirmed_at), min(decided_at)) AS since
+-- Rule 23: When a supervisor last confirmed the list, or approved its oldest delegate if that was later. NULL if the list is
+-- empty. Closed accounts do not count as delegates.
+SELECT min(CASE WHEN confirmed_at > decided_at THEN confirmed_at ELSE decided_at END) AS since
 FROM delegate_links LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.supervisor_id = :supervisor_id AND state = 'approved'
     AND NOT EXISTS (SELECT 1 FROM accounts AS d WHERE d.account_id = delegate_id AND (d.state IN ('revoked', 'deactivated')) IS TRUE)
@@ -81,16 +81,16 @@ INSERT INTO roster_confirmations (supervisor_id, confirmed_at) VALUES (:supervis
 ON CONFLICT (supervisor_id) DO UPDATE SET confirmed_at = excluded.confirmed_at
 
 -- name: rosters_unconfirmed
--- Rule 23: Active supervisors who have not confirmed their list of delegates since a moment, page by page. A list that was
--- never confirmed counts from its first delegate.
+-- Rule 23: Active supervisors who have not confirmed their list of delegates since a moment, page by page. The time is
+-- that of roster_since.
 -- IS TRUE keeps SQLite from starting at the index by state, which would read all accounts for each page.
 SELECT supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, count(*) AS delegates,
-    COALESCE(confirmed_at, min(delegate_links.decided_at)) AS since
+    min(CASE WHEN confirmed_at > delegate_links.decided_at THEN confirmed_at ELSE delegate_links.decided_at END) AS since
 FROM delegate_links
 JOIN accounts AS supervisors ON supervisors.account_id = delegate_links.supervisor_id AND (supervisors.state = 'active') IS TRUE
 LEFT JOIN roster_confirmations ON roster_confirmations.supervisor_id = delegate_links.supervisor_id
 WHERE delegate_links.state = 'approved' AND supervisors.account_id > :after_id
     AND NOT EXISTS (SELECT 1 FROM accounts AS d WHERE d.account_id = delegate_id AND (d.state IN ('revoked', 'deactivated')) IS TRUE)
 GROUP BY supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, confirmed_at
-HAVING COALESCE(confirmed_at, min(delegate_links.decided_at)) < :before
+HAVING min(CASE WHEN confirmed_at > delegate_links.decided_at THEN confirmed_at ELSE delegate_links.decided_at END) < :before
 ORDER BY supervisors.account_id LIMIT :most

@@ -91,7 +91,9 @@ async def test_rule_127_numbers_and_supervisors_are_checked_after_the_address_is
 
     await confirm(portal)
     await portal.mail(doctor.email, "supervisor_asked")
-    assert "typo@example.org" in (await portal.mail(NEW, "supervisors_unknown")).text
+    unknown = " ".join((await portal.mail(NEW, "supervisors_unknown")).text.split())
+    assert "typo@example.org" in unknown
+    assert "resident cannot be a supervisor" in unknown
     assert "Another account already has the NPI" in (await own.open(await portal.link(NEW, "information_wanted"))).text
     await own.follow("edit your information")
     assert "already associated with an account" in (await own.press("Save changes")).error_at("NPI")

@@ -82,6 +82,16 @@ async def test_waiting_emails_for_prescribers_follow_a_change_of_role(practice, 
     assert await practice.states(ALERT) == [state, state]
 
 
+@pytest.mark.parametrize("role", ["Medical Resident with Prescriptive Authority", PRESCRIBER])
+async def test_a_reminder_offers_a_delegate_only_to_a_role_with_delegates(practice, role):
+    await practice.treat("ROBIN", due_on=FRIDAY)
+    await practice.run_jobs(FRIDAY, "review_due")
+    await change(practice.store, f"UPDATE accounts SET role = '{role}'")
+    await practice.deliver(FRIDAY)
+    (email,) = practice.server.previews
+    assert ["delegate" in part for part in (email.text, email.html)] == [role == PRESCRIBER] * 2
+
+
 async def test_a_waiting_reminder_is_recounted_and_is_the_only_one_of_its_day(practice):
     await practice.treat("ROBIN", due_on=SATURDAY)
     await run_outage(practice, FRIDAY, SUNDAY, "review_due")

@@ -105,7 +105,7 @@ class Links:
             if not roster or supervisor.state != "active":
                 continue
             began_on = min(self.book.linked_on[(one, supervisor.account_id)] for one in roster)
-            since = self.confirmed_on.get(supervisor.account_id, began_on)
+            since = max(self.confirmed_on.get(supervisor.account_id, began_on), began_on)
             turns = [since + (180 + 30 * number) * DAY for number in range(3)]
             reached = [day for day in turns if day <= local_day(at)]
             if reached and (supervisor.account_id, reached[-1]) not in self.asked:

@@ -409,3 +409,15 @@ def test_a_sender_with_letters_beyond_ascii_is_encoded(sender: Sender) -> None:
     mail = Renderer(replace(sender, from_name='Prüfstelle "Süd", Example')).preview("account.locked")
     assert mail.content.isascii()
     assert parsed(mail)["From"].addresses[0].display_name == 'Prüfstelle "Süd", Example'
+
+
+def test_a_pending_change_of_an_account_with_a_random_id_has_a_visible_link(renderer: Renderer) -> None:
+    account_id = "0123456789abcdef" * 2
+    section = {"title": "Changes", "to_do": "Decide.", "page": "admin_change", "ids": [[account_id, ""]]}
+    facts = {"sections": [section | {"rows": [f"{account_id}: name change requested"]}]}
+    sample = next(template.sample for template in load_catalog() if template.name == "administrators.digest")
+    message = parsed(
+        renderer.render(Notice("administrators.digest", "a@example.org", "k", {**sample, **facts}, PLANNED_AT))
+    )
+    assert "Account: name change" in part(message, "plain")
+    assert ">Account</a>: name change" in part(message, "html")

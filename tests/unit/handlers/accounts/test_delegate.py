@@ -171,6 +171,21 @@ async def test_rule_23_a_supervisor_must_confirm_the_list_every_180_days(bench: 
     assert await bench.sweep(bench.today + timedelta(days=180), "delegate_roster")
 
 
+@pytest.mark.parametrize("was_empty", [False, True])
+async def test_rule_23_a_new_delegate_restarts_the_period_only_of_an_empty_list(bench, was_empty) -> None:
+    await bench.send(DelegateConfirmed(supervisor=SAM, delegates=(ROBIN,)))
+    confirmed_at = bench.now
+    if was_empty:
+        await bench.send(unlinked("supervisor"))
+    bench.now += timedelta(days=400)
+    await bench.open_account(
+        "KIM", email="kim@example.org", role="Prescriber Delegate – Unlicensed", supervisors=(SAM,)
+    )
+    since = await bench.store.read(lambda tx: delegates.get_roster_period_start(tx, "SAM"))
+    assert since == (bench.now if was_empty else confirmed_at)
+    assert bool(await bench.sweep(bench.today + timedelta(days=1), "delegate_roster")) != was_empty
+
+
 @pytest.mark.long
 @pytest.mark.parametrize("statement", ["UPDATE accounts SET state = 'suspended' WHERE account_id = 'SAM'", None])
 async def test_rule_23_only_active_supervisors_with_delegates_get_the_request(

@@ -10,6 +10,7 @@ import pytest
 from handlers.outcomes import DONE, Defer, Outcome, Refuse
 from messages.approval import ApprovalSupervisorDecided
 from messages.registration import RegistrationInformationSupplied, RegistrationWithdrawn
+from notifier.render import build_preview
 from store.accounts import delegates
 from store.registration import registrations
 from tests.unit.handlers.bench import HandlerBench, decision, document_received
@@ -119,6 +120,17 @@ async def test_rule_7_the_delegate_names_another_supervisor_if_all_refuse(bench:
     ]
     await bench.send(supervisor_decides("lee@example.org"))
     assert await bench.send(decision()) == DONE
+
+
+@pytest.mark.parametrize("has_approval", [False, True])
+async def test_rule_7_a_second_supervisor_is_awaited_only_without_an_approval(bench, has_approval) -> None:
+    await _register(bench, SAM)
+    await bench.complete()
+    if has_approval:
+        await bench.send(supervisor_decides(SAM))
+    await bench.send(RegistrationInformationSupplied(registration_id="REG-1", supervisors=(ALEX,)))
+    email = build_preview(bench.written[-1])
+    assert ("pending" in email.subject, "follow up" in email.text, "follow up" in email.html) == (not has_approval,) * 3
 
 
 async def test_rule_7_a_supervisor_decides_once_for_each_request(bench: HandlerBench) -> None:

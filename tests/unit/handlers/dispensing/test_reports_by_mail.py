@@ -16,7 +16,7 @@ from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
 from notifier.render import Preview, build_preview
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void, write_zero_report
-from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, file, register
+from tests.helpers.pharmacy_files import CREATED, PHARMACY, as_test, dispensing, file, hand_in, register
 from tests.unit.handlers.bench import HandlerBench
 
 BAD = {"DSP09": "none"}
@@ -222,3 +222,13 @@ async def test_a_pharmacy_is_named_only_to_those_who_report_for_it(bench: Handle
     (preview,) = await emails_about(bench, file("T1", dispensing("1")))
     assert ("Elm & <Oak> · DEA AB1234563" in preview.text) == (submitter == "gateway")
     assert "<Oak>" not in preview.html
+
+
+@pytest.mark.parametrize("status", ["00", "02"])
+async def test_rule_49_only_a_rejected_void_says_that_it_was_not_applied(bench: HandlerBench, status: str) -> None:
+    await hand_in(bench, file("T1", dispensing("1", status, DSP06="")))
+    report = build_preview(bench.written[-1])
+    for part in (report.text, report.html):
+        text = " ".join(part.split())
+        assert ("resubmit the void. It has not been applied yet." in text) == (status == "02")
+        assert "It has not been accepted yet" not in text

@@ -8,6 +8,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.outcomes import DONE, Done, Refuse
+from notifier.render import build_preview
 from store.contract import format_db_timestamp
 from store.help_desk import tickets
 from store.help_desk.tickets import Act, Ticket
@@ -144,6 +145,8 @@ async def test_rule_74_the_person_on_call_gets_critical_tickets_at_any_hour(benc
         "Sunday, June 14, 2026, 2:30 AM EDT",
     )
     assert "ticket.opened_administrators" not in dict(bench.sent)
+    email = build_preview(bench.written[-1])
+    assert ["reopened" in part.lower() for part in (email.subject, email.text, email.html)] == [how == "reopened"] * 3
 
 
 async def test_rule_74_without_a_person_on_call_the_administrators_get_critical_tickets(bench: HandlerBench) -> None:

@@ -9,6 +9,7 @@ import pytest
 from handlers.outcomes import DONE, Refuse
 from messages.approval import ApprovalAdministratorDecided
 from messages.registration import RegistrationInformationSupplied
+from notifier.render import build_preview
 from store.accounts import accounts
 from store.registration import registrations
 from tests.unit.handlers.bench import DOCUMENTS, FORM, HandlerBench, decision, document_judged, document_received
@@ -158,6 +159,15 @@ async def test_rule_14_the_applicant_replaces_a_deficient_document(bench: Handle
     await bench.send(document_received("REG-1", "identity_form", "second"))
     await bench.send(document_judged("REG-1", "second"))
     assert await bench.send(decision()) == DONE
+
+
+@pytest.mark.parametrize("document", DOCUMENTS)
+async def test_rule_14_only_a_wanted_identity_form_needs_a_notary(bench: HandlerBench, document) -> None:
+    await bench.register()
+    await bench.complete()
+    await bench.send(document_judged("REG-1", document, "legibility"))
+    email = build_preview(bench.written[-1])
+    assert ["a notary" in part for part in (email.text, email.html)] == [document == "identity_form"] * 2
 
 
 async def test_rule_4_an_unknown_document_cannot_be_judged(bench: HandlerBench) -> None:

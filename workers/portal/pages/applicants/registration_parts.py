@@ -101,7 +101,7 @@ class Addresses(Text):
 
 _NO_SUPERVISOR: Final = (
     "No active prescriber account was found for this email address. Please check the address. If your supervisor "
-    "registered recently, try again after their account has been approved."
+    "registered recently, try again after their account has been approved. A medical resident cannot be a supervisor."
 )
 SUPERVISORS_FIELD: Final = Addresses(
     "supervisors",
