@@ -132,6 +132,8 @@ async def test_a_launch_shows_the_report_once_and_counts_as_a_review(clinic_on_e
     report = page.response.url
     assert (fill_count(page), clinic.count("reviews"), ancestors(page)) == (2, 1, [clinic.ehr.url])
     assert not page.page.all("nav")
+    assert "PMP review complete" in page.text
+    assert "covers only prescriptions written through" in page.text
     assert clinic.portal.counted.rows("SELECT account_id, ehr, subject FROM launches") == [
         (clinic.doctor.id, "mercy", "user-17")
     ]
@@ -294,6 +296,7 @@ async def test_a_similar_person_is_added_and_nobody_found_is_no_failure(clinic):
     page = await clinic.launch(patient("Zimmermann", born_on="1988-11-30"))
     assert (page.status, page.title) == (200, "No matching patient")
     assert "Sam Zimmermann" in page.text
+    assert "will be credited" in page.text
 
 
 @pytest.mark.core

@@ -15,6 +15,7 @@ import pytest
 from openpyxl import Workbook
 
 from handlers.dispensing.checks.fill_cells import build_cells
+from handlers.history.searches._advice import extract_warning
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
@@ -135,6 +136,10 @@ async def test_a_history_blames_no_pharmacy_for_days_without_a_duty(
     report = (await switch.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
     assert [one.reported_to for one in report.pharmacies] == [reported_to and today + timedelta(days=reported_to)]
     assert ("before_first_day" in {one.code for one in report.cautions}) == is_cautioned
+    for name, outcome in ((("Zed", "Quill"), "no-data"), (("Robyn", "Alder"), "choose")):
+        answer = await switch.office.ask("ADA", *name, "1980-02-14")
+        is_warned = "previous system" in (extract_warning(answer.text) or "")
+        assert (answer.outcome, is_warned, bool(answer.cautions)) == (outcome, is_cautioned, is_cautioned)
 
 
 async def test_refused_records_can_be_corrected_and_keep_their_place_in_the_order(on_sqlite):

@@ -16,6 +16,7 @@ from tests.helpers.histories import OFFICE
 from tests.helpers.patient_matches import merge, proposals
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
+from workers.fhir.response import build_parameters_response
 
 ALDER = ("ADA", "Robin", "Alder", "1980-02-14")
 EXAMPLE = ("ADA", "Robin", "Example", "1980-01-01")
@@ -60,6 +61,8 @@ async def test_nobody_reads_only_no_fills_if_a_name_alone_made_them_an_animals(s
     await switch.imports(table(f"{species},Vendorword"))
     answer = await switch.office.ask(*ALDER)
     assert (answer.outcome, "no species" in answer.text) == ("no-data", is_told)
+    (outcome,) = build_parameters_response(answer, "")["parameter"]
+    assert outcome["resource"]["issue"][0]["code"] == ("incomplete" if is_told else "informational")
 
 
 def _species_of_0_4_0(code, name, _own_names=()):

@@ -253,7 +253,11 @@ def _show_reply(context: LaunchContext, answer: Answer) -> Response:
     result = parse_result(answer, HistoryAnswer)
     if result.report is None:
         return context.redirect(context.keys.path)
-    return show_report(context, result, result.report, "launch/report.html")
+    # The page shows the warning about the review below the summary, so the report's footer need not repeat it.
+    review_warning = result.review.text if result.review else None
+    notices = tuple(text for text in result.report.notices if text != review_warning)
+    report = result.report.model_copy(update={"notices": notices})
+    return show_report(context, result.model_copy(update={"report": report}), report, "launch/report.html")
 
 
 def _render_failure(site: Site, request: Request, ehr: Ehr | None, failure: Failure) -> Response:
