@@ -76,7 +76,7 @@ QUICK = Size(
     memory_units=5, round_trips=1_000, day_fills=200,
 )  # fmt: skip
 SHORT = Size(
-    rounds=2, record_rounds=3, round_trips=2_500, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
+    rounds=2, record_rounds=3, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
 )  # fmt: skip
 
 

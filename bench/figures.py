@@ -23,7 +23,8 @@ class Size:
     rounds: int = 3
     record_rounds: int = 5
     """Single records vary most from round to round."""
-    round_trips: int = 5_000
+    round_trips: int = 40_000
+    """The fastest program needs at least five seconds for these. Shorter rounds give unstable ratios."""
     records: int = 10_000
     files: int = 120
     file_records: int = 500

@@ -32,7 +32,7 @@ from messages.errors import Misconfigured
 
 _BASELINE_COMMIT: Final = "898e5f21"
 """Release 0.15.0. Unless ``--other`` names a version, this version is compared with that one."""
-_DEADLINE_SECONDS: Final = 300  # The slowest program needs about ten seconds on an idle machine.
+_DEADLINE_SECONDS: Final = 600  # The slowest program needs up to three minutes on a slow machine.
 _POLL_SECONDS: Final = 0.01  # This is less than 1% of the shortest round.
 _ALL_SENT: Final = "SELECT count(*) = 0 FROM outbox WHERE channel = 'answer' AND state <> 'sent'"
 _THIS_VERSION: Final = "pmp"
