@@ -14,6 +14,7 @@ from bench.drugs import load
 from bench.warnings.arguments import check_arguments, check_version, make_parser
 from bench.warnings.notifications.alerts import compare_alerts, measure_alerts, write_alert_year
 from bench.warnings.notifications.follow_ups import measure_follow_ups
+from bench.warnings.notifications.identifiers import measure_mixed_year, write_mixed_year
 from bench.warnings.notifications.measures import Measure, print_measures
 from bench.warnings.notifications.pharmacy_measures import measure_emails, measure_pharmacies, observe
 from bench.warnings.notifications.prescriber_measures import (
@@ -29,13 +30,14 @@ from bench.warnings.people import Census
 from bench.warnings.products import DIRECTORY, packages_in
 from tests.helpers.postgres import postgres_server
 
-_PARTS = ("prescribers", "alerts", "pharmacies", "follow-ups")
+_CLINICAL_PARTS = ("prescribers", "identifiers", "alerts")
+_PARTS = (*_CLINICAL_PARTS, "pharmacies", "follow-ups")
 
 
 def main() -> None:
     arguments = _parse_arguments()
     parts = arguments.only or _PARTS
-    if "prescribers" in parts or "alerts" in parts:
+    if any(part in parts for part in _CLINICAL_PARTS):
         _run_clinical_parts(parts, arguments)
     if "pharmacies" in parts or "follow-ups" in parts:
         with ExitStack() as stack:
@@ -55,6 +57,8 @@ def _run_clinical_parts(parts: Sequence[str], arguments: argparse.Namespace) -> 
             baseline = _prepare_version(arguments.baseline, Path(folder, "baseline.db"), arguments.drugs)
         if "prescribers" in parts:
             print_measures(_run_prescribers(version, baseline, arguments))
+        if "identifiers" in parts:
+            print_measures(_run_identifiers(version, arguments))
         if "alerts" in parts:
             print_measures(_run_alerts(version, baseline, arguments))
 
@@ -91,6 +95,11 @@ def _run_prescribers(version: Version, baseline: Version | None, arguments: argp
     if baseline_run:
         measures += compare_with_baseline(practices, transcript, baseline_run.result())
     return measures + measure_reminders(practices, transcript)
+
+
+def _run_identifiers(version: Version, arguments: argparse.Namespace) -> list[Measure]:
+    year = write_mixed_year(Census(arguments.names, Random(arguments.seed)), packages_in(arguments.drugs))
+    return measure_mixed_year(year, version.play(year.script))
 
 
 def _run_alerts(version: Version, baseline: Version | None, arguments: argparse.Namespace) -> list[Measure]:

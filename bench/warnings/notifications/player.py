@@ -23,6 +23,7 @@ from workers.scheduling.scheduler import Scheduler
 from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from handlers.sweeps import Sweep, sweeps
+from messages import account as account_messages
 from messages import dispenser as dispenser_messages
 from messages.dispensation import (
     DispensationFileSubmitted,
@@ -31,7 +32,7 @@ from messages.dispensation import (
     DispensationZeroReported,
 )
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered
-from messages.history_report import ListedPerson
+from messages.history_report import HistoryAnswer, ListedPerson
 from messages.list import ListRequested
 from messages.message import Message
 from store.contract import is_postgres
@@ -51,6 +52,11 @@ _MESSAGE_TYPES = {
         DispenserExemptionDeclared,
         DispenserRegistered,
     )
+}
+_MESSAGE_TYPES |= {
+    message_type.kind: message_type
+    for name in ("AccountChangeDecided", "AccountDeactivated", "AccountDeaNumberRequested")
+    if (message_type := getattr(account_messages, name, None))  # Old releases lack some of them.
 }
 _NEW_EMAILS = "SELECT name, destination, facts FROM outbox WHERE channel = 'mail' AND state = 'due' ORDER BY no"
 _MARK_EMAILS_AS_SENT = "UPDATE outbox SET state = 'sent' WHERE channel = 'mail' AND state = 'due'"
@@ -117,13 +123,20 @@ class _Player:
         answer = await self.office.ask(user, *typed, **delegation)
         if answer.outcome != "choose":
             return answer.outcome
-        numbers = [person.no for person in answer.persons if _describe(person) in recognized]
+        numbers = _recognize(answer, recognized)
         if not numbers:
             return "strangers_only"
         if not opens:
             return "not_opened"
         report = await self.office.choose(user, answer, numbers[0])
         return report.outcome
+
+    async def read_history(self, user: str, typed: list[str], recognized: list[list[str]]) -> list[str]:
+        """Search for a patient, select each record that the user recognizes, and return the report's prescriptions."""
+        answer = await self.office.ask(user, *typed)
+        if answer.outcome == "choose" and (numbers := _recognize(answer, recognized)):
+            answer = await self.office.choose(user, answer, *numbers)
+        return [fill.prescription_number for fill in answer.report.fills] if answer.report else []
 
     async def read_report(self, user: str, typed: list[str]) -> dict[str, Any]:
         """Return the cautions and prescriptions of a patient report, and each pharmacy's "Reported through" date."""
@@ -178,6 +191,10 @@ class _Player:
         if not isinstance(outcome, Done):
             raise SystemExit(f"{message.kind} of {sender} was rejected at {self.office.now}: {outcome}")
         return outcome
+
+
+def _recognize(answer: HistoryAnswer, recognized: list[list[str]]) -> list[int]:
+    return [person.no for person in answer.persons if _describe(person) in recognized]
 
 
 def _describe(person: ListedPerson) -> list[str]:

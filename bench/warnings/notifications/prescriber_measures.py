@@ -25,7 +25,7 @@ _PROLONGED_DAYS = 90
 
 
 @dataclass(frozen=True)
-class _Month:
+class Month:
     """One practice in one reading of the administrators' list of prescriptions without a review."""
 
     reviewed: int
@@ -35,6 +35,16 @@ class _Month:
     listed: int
     """The prescriptions that the list counts as unreviewed."""
 
+    @property
+    def excess(self) -> int:
+        """Return the number of reviewed prescriptions that are listed."""
+        return max(self.listed - self.unreviewed, 0)
+
+    @property
+    def shortfall(self) -> int:
+        """Return the number of unreviewed prescriptions that are not listed."""
+        return max(self.unreviewed - self.listed, 0)
+
 
 def measure_missed_reviews(practices: Sequence[Practice], transcript: Transcript) -> list[Measure]:
     exact = Measure("prescriptions counted as unreviewed despite a search under the reported name", "0")
@@ -43,11 +53,11 @@ def measure_missed_reviews(practices: Sequence[Practice], transcript: Transcript
     overlooked = Measure("prescriptions with no search that are counted as reviewed", "0")
     for practice in practices:
         behavior = practice.behavior
-        months = list(_compare_months(practice, transcript))
+        months = list(compare_months(practice, transcript))
         reviewed = sum(month.reviewed for month in months)
         unreviewed = sum(month.unreviewed for month in months)
-        excess = sum(max(month.listed - month.unreviewed, 0) for month in months)
-        shortfall = sum(max(month.unreviewed - month.listed, 0) for month in months)
+        excess = sum(month.excess for month in months)
+        shortfall = sum(month.shortfall for month in months)
         if unreviewed:
             overlooked.add(behavior.name, shortfall, unreviewed)
         if behavior.searches in (Searches.UNDER_ANOTHER_SPELLING, Searches.WITHOUT_OPENING_ANOTHER_SPELLING):
@@ -64,8 +74,8 @@ def measure_misspellings(practices: Sequence[Practice], transcript: Transcript) 
     measure = Measure("prescriptions counted as unreviewed where a pharmacy has a typo or nickname")
     for practice in practices:
         if practice.behavior.searches is Searches.ALWAYS_BUT_PHARMACY_MISSPELLS:
-            for month in _compare_months(practice, transcript):
-                measure.add(practice.behavior.name, max(month.listed - month.unreviewed, 0), month.reviewed)
+            for month in compare_months(practice, transcript):
+                measure.add(practice.behavior.name, month.excess, month.reviewed)
     return measure
 
 
@@ -82,7 +92,7 @@ def _find_projection_ms(transcript: Transcript) -> int:
     return round(float(seconds) * 1000)
 
 
-def _compare_months(practice: Practice, transcript: Transcript) -> Iterator[_Month]:
+def compare_months(practice: Practice, transcript: Transcript) -> Iterator[Month]:
     for list_day, sections in transcript.find_lists().items():
         reviewed = unreviewed = 0
         for treatment in practice.treatments:
@@ -95,7 +105,7 @@ def _compare_months(practice: Practice, transcript: Transcript) -> Iterator[_Mon
                     reviewed += 1
                 else:
                     unreviewed += 1
-        yield _Month(reviewed, unreviewed, _count_listed(practice, sections))
+        yield Month(reviewed, unreviewed, _count_listed(practice, sections))
 
 
 def _find_review_days(treatment: Treatment, transcript: Transcript) -> list[int]:

@@ -186,13 +186,17 @@ def write_prescriber_year(census: Census, packages: Packages) -> tuple[Script, l
         for _ in range(behavior.practices):
             practices.append(writer.add_practice(behavior, f"practice{len(practices)}"))
     writer.add_strangers()
-    script = writer.script
-    script.add_fills(writer.stories)
+    add_observations(writer.script, writer.stories)
+    return writer.script, practices
+
+
+def add_observations(script: Script, stories: Sequence[Story]) -> None:
+    """Report the fills, run the daily jobs, and read the administrators' list once a month."""
+    script.add_fills(stories)
     script.add_daily_jobs("reviews")
     for day in range(0, FIRST_DAY, -MISSED_REVIEW_WINDOW_DAYS):
         script.add(day, OFFICE_HOUR, "read_list", request={"list": "today", "only": "reviews-missed"})
     script.add(0, EVENING_HOUR, "read_projection_seconds")
-    return script, practices
 
 
 def _plan_reminded_searches(day: int) -> list[int]:
