@@ -56,6 +56,11 @@ class Coverage:
     is_postgres: bool = False
 
     @property
+    def has_journal(self) -> bool:
+        """Return whether the site writes its changes to a journal."""
+        return self.head.format > 0 and not self.is_given_up
+
+    @property
     def has_gap(self) -> bool:
         """Return whether the journal has lost a change record that the last backup lacks."""
         return self.lost_note_no > self.backup_note_no

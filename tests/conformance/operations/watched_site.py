@@ -3,6 +3,7 @@
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
+from handlers.context import Programme
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.sweeps import sweeps
 from store.contract import Store, format_db_timestamp
@@ -28,6 +29,7 @@ class WatchedSite:
     has_worker: bool = True
     started_at: datetime = NOW - DAY
     machine: str = "app1:1"
+    programme: Programme = field(default_factory=lambda: PROGRAMME)
 
     def __post_init__(self):
         self.tracker = FailureTracker(self.store, lambda: self.now, self.machine)
@@ -76,12 +78,12 @@ class WatchedSite:
                     await sweep_runs.claim(tx, name, day, by="app1", now=due_at)
 
     async def _email_alerts(self):
-        scheduler = Scheduler(self.store, PROGRAMME, lambda: self.now, self.machine)
+        scheduler = Scheduler(self.store, self.programme, lambda: self.now, self.machine)
         assert await scheduler.run_due(only=[sweeps()["operators_on_call"]])
 
     async def find(self, name):
         """Return the alerts with this name that are firing."""
-        snapshot = await self.store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, self.now))
+        snapshot = await self.store.read(lambda tx: take_snapshot(tx, self.programme.policy, self.now))
         return [alert for alert in snapshot.needs if alert.name == name]
 
     async def list_emails(self, name):

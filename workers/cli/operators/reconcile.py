@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from handlers.program.dates import format_count
 from store.operations import overview
 from store.operations.overview import Reconciliation
+from store.recovery import coverage
 from workers.broker.queue_depths import Depth
 from workers.cli.app import (
     EXIT_FAILURE,
@@ -38,7 +39,8 @@ async def reconcile(*, json: AsJson = False) -> int:
     async with open_existing_store(settings) as store:
         with progress_bar("Checking every message", quiet=json):
             reconciliation = await store.read(lambda tx: overview.reconcile(tx, settings.keys_of_audit()))
-    queues, error = await read_queue_depths(settings)
+        has_journal = (await store.read(coverage.read)).has_journal
+    queues, error = await read_queue_depths(settings, has_journal=has_journal)
     is_clean = reconciliation.is_clean and not any(queue.hidden for queue in queues)
     if json:
         print_json(_build_reconciliation_json(reconciliation, queues, is_clean=is_clean and error is None))

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import re
 import shlex
+from dataclasses import replace
 from datetime import timedelta
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from messages.errors import BrokerAway
 from store.contract import format_db_timestamp
 from store.messaging import backlog
 from store.operations import failures, integrity_checks, unprocessed
+from store.recovery import journal
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
 from tests.unit.workers.cli.filled_store import Pmp, change, in_store, rows
 from workers.broker.queue_depths import Depth
@@ -124,13 +126,28 @@ def test_a_proof_names_a_remedy_that_repairs_the_patient_index(site, pmp):
 
 @pytest.mark.parametrize(("counts", "hidden"), [([], None), ([0, None], None), ([0, 0], 0), ([2, None], 2)])
 def test_a_proof_does_not_give_an_unknown_count_as_zero(site, pmp, monkeypatch, counts, hidden):
-    async def queues_of(_):
+    async def queues_of(*_, **__):
         return [Depth(f"pmp.q{no}", 0, 1, count) for no, count in enumerate(counts)], None
 
     monkeypatch.setattr("workers.cli.operators.integrity_check.read_queue_depths", queues_of)
     monkeypatch.setattr("workers.cli.operators.integrity_check._DEAD_LETTERS_MOVE_SECONDS", 0)
     assert pmp("migrate")[0] == 0
     assert json.loads(pmp("prove", "--json")[1])["hidden"] == hidden
+
+
+@pytest.mark.parametrize(("journal_format", "exit_code"), [(0, 0), (7, 78)])
+def test_a_check_without_a_broker_is_incomplete_for_a_site_with_a_journal(site, pmp, journal_format, exit_code):
+    async def fill(tx):
+        await journal.move_head(tx, replace(await journal.head(tx), format=journal_format))
+        await integrity_checks.record(tx, integrity_checks.IntegrityResult(CREATED, 2))
+
+    assert pmp("migrate")[0] == 0
+    in_store(site, fill)
+    for command in ("reconcile", "prove"):
+        code, out, _ = pmp(command, "--json")
+        assert (code, json.loads(out)["clean"]) == (exit_code, not exit_code)
+    assert json.loads(out)["unchecked"] == (["queues", "journal"] if exit_code else [])
+    assert ("found 2 errors" in pmp("status")[1]) == bool(exit_code)
 
 
 @pytest.fixture
