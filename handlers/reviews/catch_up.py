@@ -46,6 +46,13 @@ async def _plan_flagging_step(tx: Transaction, position: FlaggingPosition, limit
 
 async def _plan_prescribers_step(tx: Transaction, position: FlaggingPosition, limit: int) -> _Write:
     """First, match the prescribers' numbers with the accounts again, because a recount needs to know whose they are."""
+    if not position.after:  # Before the pairs come the accounts, whose suffixes may add some.
+        accounts = await prescriber_numbers.list_accounts(
+            tx, after=int(position.after_npi or 0), limit=_DEA_NPI_PAIRS_PER_STEP
+        )
+        if accounts:
+            end = FlaggingPosition("prescribers", after_npi=str(max(accounts)))
+            return partial(_add_suffixes_and_advance, account_ids=list(accounts.values()), end=end)
     after = (position.after, position.after_npi)
     pairs = await prescriber_numbers.list_pairs(tx, after=after, limit=_DEA_NPI_PAIRS_PER_STEP)
     if not pairs:
@@ -70,6 +77,11 @@ async def _plan_records_step(tx: Transaction, position: FlaggingPosition, limit:
         return partial(catch_up.advance_flagging, position=None)
     end = FlaggingPosition("records", after=page.last_key, month=page.month)
     return partial(_queue_and_advance, keys={record.patient_key for record in page.records}, end=end)
+
+
+async def _add_suffixes_and_advance(tx: Transaction, account_ids: list[str], end: FlaggingPosition) -> None:
+    await prescriber_numbers.add_suffixes(tx, account_ids)
+    await catch_up.advance_flagging(tx, end)
 
 
 async def _rematch_and_advance(tx: Transaction, after: tuple[str, str], end: FlaggingPosition) -> None:

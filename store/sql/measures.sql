@@ -55,12 +55,14 @@ LIMIT 1
 SELECT name FROM projections WHERE name IN ('treatments', 'patient_keys') AND rebuild_to IS NOT NULL
 
 -- name: accounts sqlite
--- The open accounts with the last name on the approved form, page by page.
-SELECT a.no, a.account_id, a.role, a.first_name, a.last_name, r.applicant ->> 'last_name' AS approved_name
+-- The open accounts with the name on the approved form, page by page.
+SELECT a.no, a.account_id, a.role, a.first_name, a.last_name, r.applicant ->> 'last_name' AS approved_name,
+    r.applicant ->> 'first_name' AS approved_first_name
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
 WHERE a.no > :after AND a.state IN ('active', 'suspended') ORDER BY a.no LIMIT :limit
 
 -- name: accounts postgres
-SELECT a.no, a.account_id, a.role, a.first_name, a.last_name, CAST(r.applicant AS jsonb) ->> 'last_name' AS approved_name
+SELECT a.no, a.account_id, a.role, a.first_name, a.last_name, CAST(r.applicant AS jsonb) ->> 'last_name' AS approved_name,
+    CAST(r.applicant AS jsonb) ->> 'first_name' AS approved_first_name
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
 WHERE a.no > :after AND a.state IN ('active', 'suspended') ORDER BY a.no LIMIT :limit
