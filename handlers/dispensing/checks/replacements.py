@@ -137,7 +137,15 @@ class _Candidate(NamedTuple):
             else:
                 is_explained = self._is_followed_by_replacement(replacement=periods[-1][0])
             return is_explained or self._is_corrected_before_void(own_and_later)
-        return False  # It was never stored.
+        return self._was_rejected_before_its_revision()
+
+    def _was_rejected_before_its_revision(self) -> bool:
+        """Return whether Ann was never stored, and the history begins with the revision to Bob that follows her record."""
+        first = next((version for version in self.history if version.is_active), None)
+        if first is None or first.status != "revise":
+            return False
+        later = (record for record in self.void.earlier[-VERSIONS_COMPARED_MAX:] if record.line > self.new.line)
+        return any(_repeats(record, first) for record in later)
 
     def _differs_from(self, version: StoredVersion) -> bool:
         return not _agree(self.new.content, version.content)

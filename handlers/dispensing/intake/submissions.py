@@ -171,6 +171,8 @@ async def _void_earlier_submission(attempt: SubmissionAttempt) -> _Result:
     void = await void_transaction(attempt.context, attempt.submission, attempt.earlier, attempt.contact)
     # The findings say why the void has failed, if it has.
     attempt.checked.note_void(void.findings, voided=void.counts.voided)
+    if attempt.earlier and attempt.earlier.verdict == "refused":
+        attempt.checked.is_void_of_failed_file = True
     # This warns of each fill that stays in patient reports, for example because another submission has reported it too.
     attempt.checked.note_remaining(void.remaining_fills)
     return _Result([void.counts])

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence, Set
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from datetime import date
 from itertools import groupby
 
@@ -42,7 +42,7 @@ class _Gaps:
     """What one pharmacy has not reported within a report's period."""
 
     overdue: Sequence[MissingPeriod]
-    """The days whose deadline has passed."""
+    """The days whose usual deadline has passed."""
     skipped: Sequence[MissingPeriod]
     """The days before the last reported one. They are not presented as reported, even before their deadline has passed."""
     awaited_days: Set[date]
@@ -79,8 +79,10 @@ async def check_reported_days(
     cautions: dict[str, Caution] = {}
     for number, history in histories.items():
         pharmacy = pharmacies[number]
+        # A temporary closing excuses the delay, but the fills from before it are missing all the same.
+        with_usual_deadlines = replace(history, closings=())
         gaps = _Gaps(
-            overdue=_select_overlapping(find_overdue_periods(history, today, policy), period),
+            overdue=_select_overlapping(find_overdue_periods(with_usual_deadlines, today, policy), period),
             skipped=_select_overlapping(find_missing_periods(history, history.covered_to, policy), period),
             awaited_days=_collect_days(awaited_periods[history.dispenser], period),
         )

@@ -438,6 +438,16 @@ async def test_reported_through_includes_an_exemption_that_follows_without_a_gap
     assert (await month.patient_report()).pharmacies[0].reported_to == june(reported_to)
 
 
+@pytest.mark.parametrize(("reported_through", "cautions"), [(4, 1), (5, 0)])
+async def test_a_temporary_closing_delays_the_reminder_but_not_the_caution(month, reported_through, cautions):
+    await month.send_file(5, *map(fill, range(2, reported_through + 1)))
+    days = {"from_on": june(8), "to_on": june(80)}
+    await month.send(DispenserExemptionDeclared(dispenser=DEA, exemption="temporarily_closed", **days))
+    assert await month.remind_of_days(9) == []
+    month.go_to(9)
+    assert len(await month.cautions()) == cautions
+
+
 @pytest.mark.parametrize(("filled_on", "is_accepted"), [(1, False), (3, True)])
 async def test_the_form_accepts_a_day_with_an_imported_or_very_old_record_only_if_it_is_missing(
     month, filled_on, is_accepted

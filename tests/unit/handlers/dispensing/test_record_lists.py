@@ -35,7 +35,7 @@ async def test_rule_47_each_record_has_its_outcome_in_the_report(bench: HandlerB
     assert (fault["check"], fault["line"], fault["prescription"], fault["field"]) == ("R12", 2, "2", "days_supply")
     assert fault["for_vendor"] == "Record 2, days_supply (Days Supply): found 0; expected a number from 1 to 999."
     assert fault["message"].endswith(
-        "Then resubmit only this prescription in a new file. It has not been accepted yet."
+        "Then resubmit only this prescription, as it stands now, in a new file. It has not been accepted yet."
     )
     assert bench.sent == [("submission.status_report", "files@example.org")]
 

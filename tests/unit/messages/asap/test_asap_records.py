@@ -286,7 +286,7 @@ def test_a_fault_names_the_place_without_patient_data() -> None:
     assert (fault.prescription, fault.fill_date) == ("RX1001", "2026-11-21")
     assert fault.as_json()["message"] == (
         "The patient's date of birth is not a valid date. Correct the patient's date of birth in your pharmacy software. "
-        "Then resubmit only this prescription in a new file. It has not been accepted yet."
+        "Then resubmit only this prescription, as it stands now, in a new file. It has not been accepted yet."
     )
     assert fault.for_vendor == (
         "Segment 4, PAT18 (Date of Birth): found '9999-9-99' (9 is any digit, A any letter); expected a valid date, CCYYMMDD."
