@@ -46,6 +46,9 @@ def test_without_a_watch_the_administrators_keep_it() -> None:
         ("PMP_PROGRAMME__MAILS_PER_RECIPIENT_HOUR", "0"),
         ("PMP_PROGRAMME__INBOX_DAYS", "7"),
         ("PMP_PROGRAMME__HELP_DESK_CLOSES", "07:00"),
+        ("PMP_PROGRAMME__HELP_DESK_OPENS", "08:00-05:00"),
+        ("PMP_PROGRAMME__STATE", "Connecticut"),
+        ("PMP_PROGRAMME__STATE", "ct"),
     ],
 )
 def test_what_makes_no_sense_is_refused_at_the_start(monkeypatch: pytest.MonkeyPatch, name: str, value: str) -> None:
@@ -53,3 +56,9 @@ def test_what_makes_no_sense_is_refused_at_the_start(monkeypatch: pytest.MonkeyP
     monkeypatch.setenv(name, value)
     with pytest.raises(Misconfigured, match="PMP_PROGRAMME"):
         load_settings()
+
+
+@pytest.mark.parametrize("hours", [{"help_desk_closes": 18}, {"help_desk_opens": 8, "help_desk_closes": 17}])
+def test_a_number_is_no_time_of_day(hours: dict[str, int]) -> None:
+    with pytest.raises(Misconfigured, match='"08:00"'):
+        load_settings(programme=hours)
