@@ -31,6 +31,8 @@ from workers.command_support.sending import submit_file
 from workers.command_support.terminal import print_notice
 
 _LOOK_SECONDS = 2.0
+_RETRY_SECONDS_MAX = 3600.0
+"""Each retry puts a copy of the file into the journal, and a deferral can last a week."""
 _STATE = "CT"
 """The default US state. A subfolder with the state's code is watched too."""
 
@@ -102,8 +104,13 @@ async def _send(version: FileVersion, publisher: Publisher, *, bytes_max: int, t
                 f"{name}: not sent; see its file status report for the reason",
             )
         return
-    if answer.is_final:  # Otherwise no report is written, and a later scan asks again.
+    if answer.is_final:
         _save_report(version, _render_answer(name, answer), f"{name}: {answer.status.replace('_', ' ')}")
+        return
+    if not version.retry_seconds:
+        print_reply(name, answer)
+    version.retry_seconds = min(2 * version.retry_seconds or _LOOK_SECONDS, _RETRY_SECONDS_MAX)
+    version.retry_at = time.monotonic() + version.retry_seconds
 
 
 def _save_report(version: FileVersion, text: str, summary: str) -> None:

@@ -8,6 +8,7 @@ part of the message ID, so all retries in that time are one message.
 from __future__ import annotations
 
 import hashlib
+import math
 import os
 import re
 from collections.abc import Iterator, Sequence
@@ -44,6 +45,9 @@ class FileVersion:
     """The SHA-256 of the content. It is computed once the file has stopped changing."""
     is_given_up: bool = False
     """Whether its report could not be written. Such a version is not sent again."""
+    retry_seconds: float = 0.0
+    """The pause after the last reply that was not final."""
+    retry_at: float = -math.inf
 
     def is_current(self) -> bool:
         """Return whether the file is still the same."""
@@ -83,7 +87,7 @@ class WatchedFolder:
                     version = FileVersion(file, stamp, seen_at=now)
                 self._versions[file] = version
                 has_settled = now - version.seen_at >= self._settled_seconds
-                if not has_settled or version.is_given_up:
+                if not has_settled or version.is_given_up or now < version.retry_at:
                     continue
                 version.digest = version.digest or _hash_file(file)
                 if not _is_reported(version):

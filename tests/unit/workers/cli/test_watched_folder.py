@@ -4,6 +4,8 @@ import asyncio
 import os
 import time
 from contextlib import suppress
+from itertools import pairwise
+from types import SimpleNamespace
 
 import pytest
 
@@ -127,3 +129,18 @@ async def test_a_file_that_was_not_taken_is_sent_again_as_one_new_message(tmp_pa
     _, first, lost, again = publisher.ids
     assert first != lost == again
     assert {path.name for path in tmp_path.iterdir()} == {"a.dat", "a.dat.report.txt", ".pmp-sent"}
+
+
+async def test_a_deferred_file_is_explained_once_and_sent_again_at_growing_intervals(tmp_path, monkeypatch, capsys):
+    put(tmp_path / "a.dat", "first")
+    watched, publisher, sent_at = WatchedFolder(tmp_path, "CT"), Answering(tmp_path), []
+    for now in range(0, 5 * 3600, 300):
+        monkeypatch.setattr(watch, "time", SimpleNamespace(monotonic=lambda now=now: now))
+        publisher.status = "waiting" if now < 4 * 3600 else "accepted"
+        for version in watched.look(now).new:
+            sent_at.append(now)
+            await watch._try_send(version, publisher, bytes_max=99, timeout_seconds=1)
+    pauses = [later - earlier for earlier, later in pairwise(sent_at)]
+    assert (pauses[0], pauses[-1], pauses) == (300, 3600, sorted(pauses))
+    assert (capsys.readouterr().out.count("waiting"), len(set(publisher.ids))) == (1, 1)
+    assert (tmp_path / "a.dat.report.txt").read_text().startswith("a.dat: accepted")
