@@ -7,6 +7,7 @@ sent as a message.
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from dataclasses import replace
 from typing import Annotated, Final
 
 from cyclopts import App, Parameter
@@ -88,12 +89,12 @@ async def list_(
         )
     print_list(
         f"Patient matching ({state.replace('_', ' ')})",
-        ranked_proposals,
+        [replace(proposal, evidence=_remove_details(proposal.evidence)) for proposal in ranked_proposals],
         {
             "no": "no",
             "found": lambda proposal: f"{format_age(proposal.found_at, current_time)} ago",
             "type": _describe_type,
-            "evidence": lambda proposal: _format_evidence(proposal.evidence, with_details=False),
+            "evidence": lambda proposal: _format_evidence(proposal.evidence),
         },
         json=json,
         fields=_JSON_FIELDS,
@@ -260,12 +261,13 @@ async def _send_decision(
     return EXIT_OK
 
 
-def _format_evidence(evidence: Sequence[str], *, with_details: bool = True) -> str:
-    """Return the evidence as a phrase. Details, such as a prescription's number, follow a colon."""
-    phrases = sorted(evidence, key=str.casefold)
-    if not with_details:
-        phrases = [phrase.partition(":")[0] for phrase in phrases]
-    return ", ".join(dict.fromkeys(phrases))
+def _remove_details(evidence: Sequence[str]) -> tuple[str, ...]:
+    """Cut off what follows a colon, such as a prescription's number. Only a recorded access may show it (rule 60)."""
+    return tuple(dict.fromkeys(phrase.partition(":")[0] for phrase in evidence))
+
+
+def _format_evidence(evidence: Sequence[str]) -> str:
+    return ", ".join(dict.fromkeys(sorted(evidence, key=str.casefold)))
 
 
 def _build_comparison_rows(comparison: Comparison) -> list[list[str]]:

@@ -34,6 +34,8 @@ def test_the_list_has_no_details(proposed: Path, pmp: Pmp) -> None:
     code, out, _ = pmp("patients", "list")
     assert (code, "one prescription, same street" in out.casefold(), "4711" in out) == (0, True, False)
     assert "Possible patient mix-up" in out
+    listed = sorted(sorted(item["evidence"]) for item in json.loads(pmp("patients", "list", "--json")[1]))
+    assert listed == [["one prescription", "same street"], ["two persons in one report"]]
 
 
 def test_persons_are_shown_for_a_reason_that_is_stored(proposed: Path, pmp: Pmp) -> None:
