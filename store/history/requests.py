@@ -137,6 +137,11 @@ async def get(tx: Transaction, request_id: str) -> Request | None:
     return None if row is None else request_from_row(row)
 
 
+async def lock_id(tx: Transaction, request_id: str) -> None:
+    """Lock an ID until this transaction ends, even if no request has it yet."""
+    await tx.row("history.lock_id", request_id=request_id)
+
+
 async def peek(tx: Transaction, request_id: str) -> Request | None:
     """Return a request without locking it, or None. This also works in a read-only transaction."""
     row = await tx.row("history.peek", request_id=request_id)

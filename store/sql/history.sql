@@ -12,6 +12,13 @@ UPDATE history_requests SET other_names = :other_names WHERE request_id = :reque
 -- name: mark_required
 UPDATE history_requests SET is_required = 1 WHERE request_id = :request_id
 
+-- name: lock_id sqlite
+-- SQLite has one writer, so it needs no lock.
+SELECT CAST(:request_id AS TEXT) AS request_id
+
+-- name: lock_id postgres
+SELECT 1 AS is_locked FROM pg_advisory_xact_lock(hashtextextended(current_schema() || '.request.' || CAST(:request_id AS TEXT), 0))
+
 -- name: one
 -- Rule 97: Two messages about one request take effect one after the other. SQLite has one writer, so it needs no lock.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,

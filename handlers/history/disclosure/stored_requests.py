@@ -36,6 +36,7 @@ async def store_new_request(context: HandlerContext[Any], new: Request) -> Reque
 
 async def find_existing_request(context: HandlerContext[Any], new: Request) -> Request | None:
     """Return the stored request that ``new`` repeats, if any. Reusing an ID for a different search is refused."""
+    await requests.lock_id(context.tx, new.request_id)  # The first message with this ID may still be running.
     existing = await requests.get(context.tx, new.request_id)
     if existing is None:
         return None

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from dataclasses import replace
 from datetime import date, timedelta
 
 import pytest
@@ -10,6 +11,7 @@ import pytest
 from handlers.outcomes import Done, Refuse
 from messages.delegate import DelegateUnlinked
 from messages.history import (
+    HistoryActivityRequested,
     HistoryPersonChosen,
     HistoryReportCollected,
     HistoryReportReopened,
@@ -59,6 +61,27 @@ async def test_scenario_1(office: SearchOffice) -> None:
     answer = await office.ask("ADA", "Robin", "Example", "1980-01-31")
     assert (answer.outcome, fills_of(answer)) == ("complete", 12)
     assert await office.count("reviews") == 1
+
+
+async def test_two_messages_with_one_request_id_at_once_get_the_same_report(office: SearchOffice) -> None:
+    for request_id in ("R-1", "R-2"):  # The first round may be taken in turns, while connections are opened.
+        repeats = [office.open(HistoryActivityRequested, requester="ADA", request_id=request_id) for _ in range(2)]
+        first, second = await asyncio.gather(*repeats)
+        assert first.report is not None
+        assert second.report is not None
+        assert first.report.report_id == second.report.report_id
+    assert await office.count("history_requests") == 2
+
+
+@pytest.mark.parametrize(("days_max", "days"), [(180, 180), (1096, 365)])
+async def test_the_default_period_is_no_longer_than_the_maximum(office: SearchOffice, days_max: int, days: int) -> None:
+    policy = office.programme.policy.model_copy(update={"history_days_max": days_max})
+    office.programme = replace(office.programme, policy=policy)
+    await office.fills("Robin", "Example", "1980-01-31")
+    await office.read_all()
+    report = (await office.ask("ADA", "Robin", "Example", "1980-01-31")).report
+    assert report is not None
+    assert (report.period.to_on - report.period.from_on).days == days
 
 
 async def test_scenario_2(office: SearchOffice) -> None:

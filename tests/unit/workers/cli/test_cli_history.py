@@ -11,11 +11,20 @@ from workers.cli.program_staff import history
 from workers.history_client import HistoryClient, NotAnswered
 
 
-@pytest.mark.parametrize("command", ["--last Example --first Robin --born 1980-01-31", "fills"])
+@pytest.mark.parametrize(
+    ("command", "last_day"),
+    [
+        ("--last Example --first Robin --born 1980-01-31", 15),
+        ("--last Example --first Robin --born 1980-01-31 --case-number ME-38 --died 2026-06-03", 3),
+        ("fills", 15),
+    ],
+)
 @pytest.mark.parametrize(
     ("zone", "now"), [("America/New_York", "2026-06-15T23:30-04:00"), ("Pacific/Guam", "2026-06-15T00:30+10:00")]
 )
-def test_a_period_without_an_end_ends_on_the_programs_day(site, pmp, monkeypatch, command, zone, now):
+def test_a_period_without_an_end_ends_on_the_programs_day_or_at_the_death(
+    site, pmp, monkeypatch, command, last_day, zone, now
+):
     asked = []
 
     async def ask(*_, period, **__):
@@ -28,7 +37,7 @@ def test_a_period_without_an_end_ends_on_the_programs_day(site, pmp, monkeypatch
     monkeypatch.setattr(HistoryClient, "ask", ask)
     with time_machine.travel(datetime.fromisoformat(now).timestamp()):
         pmp("history", *command.split(), "--as", "doctor", "--from-on", "2026-06-01")
-    assert asked == [date(2026, 6, 15)]
+    assert asked == [date(2026, 6, last_day)]
 
 
 def test_an_option_that_makes_the_request_invalid_is_no_bug(site, pmp, monkeypatch):
