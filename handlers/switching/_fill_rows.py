@@ -55,6 +55,7 @@ class RowReader:
     def __init__(self, message: ImportFills, rules: CheckRules, errors: ErrorCollector) -> None:
         self._message = message
         self._errors = errors
+        self._today = rules.today.isoformat()
         self._is_old_version = message.version == OLD_VERSION
         # A frame describes a file. There is none here, so only the delimiters and the encoding matter.
         frame = Frame(
@@ -102,7 +103,7 @@ class RowReader:
         if self._is_old_version:
             record = _convert_from_old_version(record)
         if not record.is_valid or patient.is_zero:
-            _check_usable(record, is_zero_report=patient.is_zero)
+            _check_usable(record, today=self._today, is_zero_report=patient.is_zero)
         # The date filled stands in for a missing date written. Rejecting the fill would be worse: a patient report would
         # then lack an opioid, and not only a date.
         return record if record.written_on else record._replace(written_on=record.filled_on)
@@ -153,7 +154,7 @@ def _convert_from_old_version(record: Record) -> Record:
     )
 
 
-def _check_usable(record: Record, *, is_zero_report: bool) -> None:
+def _check_usable(record: Record, *, today: str, is_zero_report: bool) -> None:
     """Reject a record that cannot be identified, or that no search for a patient could find."""
     if not 0 < len(record.dispenser) <= IDENTIFIER_CHARS_MAX:
         raise RowRefused(
@@ -177,3 +178,5 @@ def _check_usable(record: Record, *, is_zero_report: bool) -> None:
             JSON_NAMES["PAT18"],
             "must be a valid date with a four-digit year, like 1980-01-31 or in the date_format of --columns",
         )
+    if record.born_on > today:
+        raise RowRefused(JSON_NAMES["PAT18"], "is in the future. A spreadsheet may have chosen the wrong century")

@@ -90,8 +90,8 @@ class Table:
         header = _find_header(self._lines, layouts)
         self.layout, self.width = header.layout, len(header.cells)
         self._header, self.header_line = header, header.line
-        names = [_normalize_name(cell) for cell in header.cells]
-        layout_names = [_normalize_name(column) for column in self.layout.columns]
+        names = [normalize_column_name(cell) for cell in header.cells]
+        layout_names = [normalize_column_name(column) for column in self.layout.columns]
         for column, name in zip(self.layout.columns, layout_names, strict=True):
             if names.count(name) > 1:
                 raise build_cell_error(header.line, "header", f"has the column {column} twice")
@@ -99,11 +99,13 @@ class Table:
         self._present_columns = [
             (position, names.index(name)) for position, name in enumerate(layout_names) if name in names
         ]
-        required_indexes = [names.index(_normalize_name(column)) for column in self.layout.required]
+        required_indexes = [names.index(normalize_column_name(column)) for column in self.layout.required]
         self._shape = RowShapeChecker(header.cells, width_min=max(required_indexes) + 1)  # Detects damaged rows.
         self._is_sheet, self.separator = is_sheet, header.separator
-        self.absent = tuple(column for column in self.layout.optional if _normalize_name(column) not in names)
-        self.unknown = tuple(cell.strip() for cell in header.cells if _normalize_name(cell) not in ("", *layout_names))
+        self.absent = tuple(column for column in self.layout.optional if normalize_column_name(column) not in names)
+        self.unknown = tuple(
+            cell.strip() for cell in header.cells if normalize_column_name(cell) not in ("", *layout_names)
+        )
 
     def __iter__(self) -> Iterator[Row]:
         """Yield the rows that have any text."""
@@ -242,9 +244,9 @@ def _find_header(lines: Iterator[str], layouts: Sequence[Layout]) -> _Header:
             separators = declaration[1] + SEPARATORS
         for separator in separators:
             cells = _parse_line(text.lstrip("\ufeff"), separator)
-            names = set(map(_normalize_name, cells))
+            names = set(map(normalize_column_name, cells))
             for layout in layouts:
-                missing = [column for column in layout.required if _normalize_name(column) not in names]
+                missing = [column for column in layout.required if normalize_column_name(column) not in names]
                 header = _Header(line, separator, cells, layout, missing, text.endswith(_LINE_BREAKS))
                 if not missing:
                     return header
@@ -276,7 +278,8 @@ def _parse_line(text: str, separator: str) -> list[str]:
         return []
 
 
-def _normalize_name(name: str) -> str:
+def normalize_column_name(name: str) -> str:
+    """Return a column's name without what a header may spell differently: case, spaces and punctuation."""
     return _NOT_IN_NAMES.sub("", name).casefold()
 
 

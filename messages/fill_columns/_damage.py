@@ -63,7 +63,7 @@ def remove_formatting(number: str) -> str:
 def check_numbers(cells: Sequence[str], ndc_digits: int) -> None:
     """Raise ``WrongCell`` for a number that a spreadsheet has rounded or stripped of its leading zeros."""
     for index in _LONG_NUMBER_INDEXES:
-        if "E+" in cells[index] and is_rounded(cells[index]):
+        if "+" in cells[index] and is_rounded(cells[index]):
             raise WrongCell(COLUMNS[index], f"a spreadsheet has rounded this number. {_REMEDY}")
 
     product_id = cells[INDEX["product_id"]]

@@ -17,6 +17,7 @@ from messages.files.archives import ArchiveLimits
 from messages.files.table_files import open_table
 from messages.files.tables import Layout, Row, build_cell_error, combine_errors
 from messages.sheets.cells import DateParser, parse_identifier
+from messages.values.identifiers import FIRST_YEAR
 from messages.values.typed import normalize_identifier
 
 T = TypeVar("T")
@@ -103,11 +104,13 @@ def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
                 line=row.line, column=layout.columns[index], text=str(error) if row.cells[index] else "is empty"
             ) from None
 
-    number, born_on, valid_until = (
-        read_cell(0, _parse_card_number),
-        read_cell(1, calendar.parse_date),
-        read_cell(2, calendar.parse_date),
-    )
+    def parse_date(text: str) -> date:
+        day = calendar.parse_date(text)
+        if day.year < FIRST_YEAR:  # SQL Server writes 1753-01-01 for a missing date.
+            raise ValueError(f"must be a date in {FIRST_YEAR} or later")
+        return day
+
+    number, born_on, valid_until = read_cell(0, _parse_card_number), read_cell(1, parse_date), read_cell(2, parse_date)
     if born_on > min(calendar.today, valid_until):
         raise build_cell_error(
             line=row.line,

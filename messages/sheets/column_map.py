@@ -9,7 +9,7 @@ from typing import Any, Final
 
 from messages.errors import Invalid
 from messages.files.formulas import unescape_formula
-from messages.files.tables import Layout
+from messages.files.tables import Layout, normalize_column_name
 from messages.sheets.sheet import Column, Sheet
 
 _KEYS: Final = ("date_format", "two_digit_years", "decimal_mark", "empty", "columns", "values", "defaults")
@@ -55,12 +55,13 @@ class ColumnMap:
         ]
         optional = [column for column in sheet.columns if column not in required]
         # The vendor may use one of our names for something else, such as `state` for a place.
-        vendor_names = {name.casefold() for name in self.columns.values()}
+        vendor_names = {normalize_column_name(name) for name in self.columns.values()}
         layout = Layout(
             name=f"a table of {sheet.name}",
             required=tuple(self.name_of(column.name) for column in required),
             optional=tuple(
-                f"{column.name} (not mapped)" if column.name in vendor_names else column.name for column in optional
+                f"{column.name} (not mapped)" if normalize_column_name(column.name) in vendor_names else column.name
+                for column in optional
             ),
             advice=_ADVICE,
         )

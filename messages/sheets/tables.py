@@ -59,8 +59,9 @@ def parse_zip_code(text: str) -> str:
 
 
 def parse_gender(text: str) -> str:
-    """Return the ASAP code for a sex that is given as a code or a word."""
-    return sex_code(text).upper()
+    """Return the ASAP code for a sex that is given as a code or a word. A review knows only F, M and U."""
+    code = sex_code(text).upper()
+    return "U" if code in ("N", "X") else code
 
 
 def parse_species(text: str) -> str:

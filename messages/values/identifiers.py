@@ -20,7 +20,7 @@ _NPI_PREFIX_SUM = 24
 _DOUBLED = str.maketrans("0123456789", "0246813579")
 """For each digit, the sum of the digits of its double, as Luhn needs it."""
 _NDC_GROUPS = {11: (5, 4, 2), 12: (6, 4, 2)}
-_SCIENTIFIC_NOTATION = re.compile(r"\d([.,]\d+)?E\+\d\d", re.IGNORECASE)
+_SCIENTIFIC_NOTATION = re.compile(r"\d([.,]\d+)?E\+\d{2,3}", re.IGNORECASE)
 
 
 def is_digits(text: str) -> bool:

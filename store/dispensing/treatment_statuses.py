@@ -74,6 +74,11 @@ async def add_claim(tx: Transaction, *, dispenser: str = "", number: str = "", s
     return await tx.run("treatment_statuses.claim", dispenser=dispenser, number=number, status=status) > 0
 
 
+async def has_type_none(tx: Transaction, dispenser: str) -> bool:
+    """Return what ``set_type_none`` has stored."""
+    return await tx.row("treatment_statuses.has_type_none", dispenser=dispenser) is not None
+
+
 async def set_type_none(tx: Transaction, dispenser: str, *, is_none: bool) -> bool:
     """Store whether an entry's facility type was given as ``none``, and not omitted. Return whether that has changed."""
     return await tx.run("treatment_statuses.set_type_none", dispenser=dispenser, has_type_none=int(is_none)) > 0

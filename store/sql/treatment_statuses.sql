@@ -16,6 +16,9 @@ INSERT INTO treatment_statuses (dispenser, number, status) VALUES (:dispenser, :
 ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status
 WHERE treatment_statuses.status IN ('lapsed', 'typed', 'overruled')
 
+-- name: has_type_none
+SELECT 1 AS is_none FROM dispensers WHERE dispenser = :dispenser AND has_type_none = 1 AND facility = ''
+
 -- name: set_type_none
 UPDATE dispensers SET has_type_none = :has_type_none WHERE dispenser = :dispenser AND has_type_none <> :has_type_none
 

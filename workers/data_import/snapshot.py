@@ -85,6 +85,9 @@ class Snapshot:
             self._report_other_runs(counts, surplus=counts.same - (read - stored))
             if self.period is None:
                 self._report_missing_fills(counts.older, sender.fills.periods, refused)
+        if refused and self.period is None and self.extracted_at is not None:
+            # A later command cannot know of these rows, because some never reach the workers.
+            self._report("Correct and import the rejected rows before you use --complete-for, or it voids their fills.")
         if self.period is not None and self.extracted_at is not None:
             corrected_count = read if is_correction else 0
             await self._withdraw_missing_if_safe(
@@ -95,7 +98,8 @@ class Snapshot:
         if surplus > 0:
             self._report(
                 "Fills for these pharmacies and dates that another run imported with the same extract time: "
-                f"{surplus:,}. They are treated as part of this extract. If that run used an incorrect mapping, "
+                f"{surplus:,}. They are treated as part of this extract. If that run rejected rows, --complete-for "
+                "voids their fills until you import the corrected rows. If it used an incorrect mapping, "
                 "repeat this import with a later --extracted-at and with --complete-for."
             )
         if counts.withdrawn_later:

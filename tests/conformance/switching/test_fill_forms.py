@@ -21,6 +21,24 @@ def with_quantities(*quantities, separator="|"):
     return "\n".join([HEADER, *rows]).replace(",", separator).format(*quantities)
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "column"),
+    [
+        ("RX1", "1.23457e+11", "prescription_number"),
+        ("RX1", "1e+05", "prescription_number"),
+        ("RX1", "1.23457e+006", "prescription_number"),
+        ("2/14/1980", "3/4/2099", "patient.date_of_birth"),
+    ],
+)
+async def test_a_value_that_a_spreadsheet_has_ruined_rejects_its_row(switch, old, new, column):
+    stored, _, refused = await switch.imports(f"{HEADER}\n{ROW.replace(old, new)}\n")
+    assert (stored, [name for _, name in refused]) == (0, [column])
+
+
+async def test_a_void_needs_no_valid_date_of_birth(switch):
+    assert await switch.imports(asap(fill(DSP01="02", PAT18="20990304"))) == (1, 0, [])
+
+
 async def test_database_output_needs_no_editing(switch):
     row = "BX1234563|RX1|01-MAY-26|02-MAY-26 10.30.00 AM|.00|1,200|30.0|00093005801|Alder|\0|04-MAR-55|F|06103|AS1234563|4|NULL"
     table = f"{HEADER.replace(',', '|')}|partial_fill\n---|---\n{row}\n\n(1 row affected)\n"

@@ -49,6 +49,17 @@ async def test_an_absent_column_or_empty_cell_keeps_the_facility_and_the_phone(o
         assert await read(operator, "facility, contact_phone, closed_weekdays") == (PROGRAM, "860-555-0102", "[6]")
 
 
+@pytest.mark.parametrize(("first_type", "rejected"), [("none", []), ("", ["facility"])])
+async def test_the_type_none_can_be_repeated_for_a_protected_dispenser_but_not_given_anew(
+    operator, first_type, rejected
+):
+    exempt = EXEMPT | {"exemption": "treatment"}
+    assert await imports(operator, exempt | {"facility": first_type}) == NOTHING
+    assert await imports(operator, exempt | {"facility": "none"}) == ([], rejected)
+    assert "stored" not in operator.counts
+    assert await operator.portal.store.read(lambda tx: is_protected(tx, [DEA]))
+
+
 @pytest.mark.parametrize("origin", ["edit", "import", "release 0.14.0"])
 async def test_repeating_a_facility_type_that_followed_none_ends_no_protection(operator, origin):
     await imports(operator, ENTRY | {"facility": "none"})

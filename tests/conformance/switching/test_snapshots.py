@@ -296,3 +296,10 @@ async def test_a_pharmacy_wins_under_each_of_its_numbers(operator, reports_as, i
         lambda tx: tx.rows("exports.fills", **start, from_on="2026-01-01", to_on="2026-12-31", most=20)
     )
     assert [line["dispenser"] for line in exported if line["original"]] == [reports_as] * 4
+
+
+async def test_a_file_with_rejected_rows_warns_that_a_later_complete_import_voids_their_fills(operator):
+    await operator.imports([row("A"), row("B")], extracted_at=FIRST)
+    assert "rejected rows" not in operator.notes
+    await operator.imports([row("A"), row("B", product_id="93005801")], extracted_at=LAST)
+    assert "rejected rows before you use --complete-for" in operator.notes

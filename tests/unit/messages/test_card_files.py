@@ -57,6 +57,7 @@ def test_a_revoked_card_ends_whatever_its_date_says():
         (HEADER + GOOD + ",1980-01-31,2027-06-30\n", "line 3, Card number: is empty"),
         (HEADER + "#7001,1980-01-31,2027-06-30\n", "line 2, Card number: must contain"),
         (HEADER + "7.001E+11,1980-01-31,2027-06-30\n", "line 2, Card number: was rounded"),
+        (HEADER + "MM-7001,1753-01-01,2027-06-30\n", "line 2, Date of birth: must be a date in 1800"),
         (HEADER + "MM-7001,2026-06-30,1980-01-31\n", "swapped"),
         (HEADER + GOOD + "mm 7001,1980-01-31,2025-06-30\n", "line 3, Card number: also appears on line 2"),
         (f"{HEADER.strip()},Status\n{GOOD.strip()},Pending\n", "line 2, Status: must be one of"),

@@ -123,3 +123,14 @@ def test_a_date_with_a_months_name_needs_no_format_and_keeps_its_century(day_for
 def test_a_date_with_a_months_name_is_not_guessed(text):
     with pytest.raises(ValueError, match="must be a date"):
         calendar("").day(text)
+
+
+@pytest.mark.parametrize("name", ["license_number", "License Number", "LICENSE-NUMBER"])
+def test_a_mapped_column_is_not_also_read_as_our_column_of_that_name(name):
+    layout, _ = parse_column_map({"columns": {"csp_number": name}}, ACCOUNTS).build_layout(ACCOUNTS)
+    assert (name in layout.required, "license_number" in layout.columns[len(layout.required) :]) == (True, False)
+
+
+@pytest.mark.parametrize(("cell", "code"), [("Female", "F"), ("X", "U"), ("Non-binary", "U"), ("n", "U"), ("Q", "Q")])
+def test_a_review_has_the_sex_unknown_unless_it_is_female_or_male(cell, code):
+    assert REVIEWS.readers["patient.gender"](cell) == code
