@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING
 
@@ -40,14 +41,13 @@ async def depths(amqp_url: str, management: Management | None) -> tuple[Depth, .
     """
     names = [queue.name for queue in plan_topology().queues]
     counts = await _count_over_amqp(amqp_url, names)
-    if management is not None:
-        counts = await _with_management(management, counts)
-    return tuple(sorted(counts, key=lambda depth: (-(depth.depth or 0), depth.name)))
+    return await add_management_counts(management, counts)
 
 
-async def _with_management(management: Management, amqp_counts: list[Depth]) -> list[Depth]:
-    """Add the management API's counts, for the queues that have statistics."""
-    queues = {queue.name: queue for queue in await management.queues() if queue.is_counted}
+async def add_management_counts(management: Management | None, amqp_counts: Sequence[Depth]) -> tuple[Depth, ...]:
+    """Add the management API's counts, for the queues that have statistics. The longest queue comes first."""
+    states = () if management is None else await management.queues()
+    queues = {queue.name: queue for queue in states if queue.is_counted}
     counts = []
     for count in amqp_counts:
         queue = queues.get(count.name)
@@ -55,7 +55,7 @@ async def _with_management(management: Management, amqp_counts: list[Depth]) -> 
             counts.append(count)
         else:
             counts.append(replace(count, depth=max(queue.messages, count.depth or 0), hidden=queue.hidden))
-    return counts
+    return tuple(sorted(counts, key=lambda depth: (-(depth.depth or 0), depth.name)))
 
 
 async def _count_over_amqp(url: str, names: list[str]) -> list[Depth]:

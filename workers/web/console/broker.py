@@ -11,7 +11,7 @@ from handlers.sweeps import sweeps
 from messages.errors import PmpError
 from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
-from workers.broker.queue_depths import Depth, depths
+from workers.broker.queue_depths import Depth, add_management_counts, depths
 from workers.factory import build_management_client
 from workers.operator_tools import places
 from workers.operator_tools.site_checks import examine_broker
@@ -21,9 +21,10 @@ from workers.web.console.request_context import BrokerCheck, ConsoleContext
 
 
 class _Outage(NamedTuple):
-    """Why the queues cannot be shown."""
+    """Why the queues cannot be shown, or only in part."""
 
-    title: str
+    title: str | None
+    """None if the queues are known."""
     text: str
 
 
@@ -38,7 +39,7 @@ async def broker_page(context: ConsoleContext) -> Response:
     advice = remedy(problems).removeprefix("→ ").replace("`", "")  # Remove the formatting for terminals.
     return await context.page(
         "broker",
-        outage.title if outage else _summarize_queues(queues, pauses_by_component.keys()),
+        outage.title if outage and outage.title else _summarize_queues(queues, pauses_by_component.keys()),
         failure=outage.text if outage else None,
         queues=queues,
         places={place.name: place for place in places.assess(snapshot, places.BrokerCounts(queues)).queues},
@@ -57,9 +58,14 @@ async def _load_queues(settings: Settings) -> tuple[Sequence[Depth], _Outage | N
         advice = "PMP_AMQP_URL is not set. Set it to the URL of your RabbitMQ server, then restart the console."
         return (), _Outage("RabbitMQ is not configured", advice)
     try:
-        return await depths(url, build_management_client(settings)), None
+        queues = await depths(url, management=None)
     except PmpError as error:
         return (), _Outage("RabbitMQ is unavailable", str(error))
+    try:
+        return await add_management_counts(build_management_client(settings), queues), None
+    except PmpError as error:
+        text = "RabbitMQ works, but its management API has failed, so only messages that no consumer holds are counted."
+        return queues, _Outage(title=None, text=f"{text} {error}")
 
 
 def _list_queue_names(queues: Sequence[Depth], paused_names: Collection[str]) -> list[str]:

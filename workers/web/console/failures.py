@@ -86,6 +86,9 @@ async def cause_page(context: ConsoleContext) -> Response:
     last_letter_number = max((letter["no"] for letter in newest_letters), default=0)
     failures = _Failures(failed, retried)
     failed_count = failed.count if failed else 0
+    # A message that fails its trial keeps its time of receipt, so only a new incident begins after the last step.
+    if context.site.last_step_at.get(cause, failures.first_at) < failures.first_at:
+        _forget_steps(context, cause)
     last_rehearsal = context.site.rehearsals.get(cause)
     last_try = context.site.tries.get(cause)  # The result of the step "Try one".
     return await context.page(
@@ -103,6 +106,11 @@ async def cause_page(context: ConsoleContext) -> Response:
         replay_duration=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),
         step=_current_step(last_rehearsal, last_try),
     )
+
+
+def _forget_steps(context: ConsoleContext, cause: str) -> None:
+    for steps in (context.site.rehearsals, context.site.tries, context.site.last_step_at):
+        steps.pop(cause, None)
 
 
 def _find_group(groups: Sequence[FailureGroup], cause: str) -> FailureGroup | None:
@@ -149,6 +157,7 @@ async def decide(context: ConsoleContext) -> Response:
         return context.refuse(path, "No changes were made. These dead letters have already been resolved.")
     if button == "rehearse":
         site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
+        site.last_step_at[cause] = context.now
         return context.redirect(path, "The dry run has finished. No changes were made.")
     if button == "audience":
         audience = await preview_discard(site.store, site.programme, letter_numbers[:REHEARSED_MAX], context.now)
@@ -167,6 +176,7 @@ async def _replay_oldest(
 ) -> Response:
     result = await _try_one(context, letter_numbers[0], decision)
     context.site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
+    context.site.last_step_at[cause] = context.now
     return context.redirect(f"/failures/{cause}", result.text, is_refusal=not result.is_good)
 
 
@@ -176,6 +186,7 @@ async def _replay_all(
     defer_days = context.site.programme.policy.defer_days
     due_times = build_replay_schedule(context.now, per_second=_REPLAYS_PER_SECOND, defer_days=defer_days)
     await _start_action(context, REPLAY.perform(context.site.store, letter_numbers, decision, due_times))
+    _forget_steps(context, cause)
     messages = safe_text.pluralize(len(letter_numbers), "message")
     confirmation = f"{messages} will be replayed at a rate of {_REPLAYS_PER_SECOND:g} per second."
     return context.redirect(f"/failures/{cause}", confirmation)

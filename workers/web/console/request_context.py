@@ -103,6 +103,8 @@ class ConsoleState:
     """The last dry run of each cause."""
     tries: dict[str, TrialResult] = field(default_factory=dict)
     """The last trial replay of each cause."""
+    last_step_at: dict[str, datetime] = field(default_factory=dict)
+    """When each cause last had a dry run or a trial replay."""
     examined: BrokerCheck | None = None
     """The last check of RabbitMQ."""
     templates: Environment = field(init=False)

@@ -2,13 +2,16 @@
 
 from __future__ import annotations
 
+import gzip
 import re
 from dataclasses import replace
 from datetime import UTC, datetime
+from unittest.mock import AsyncMock
 
 import pytest
 
 from messages.answer import Answer
+from messages.codec import Limits
 from store.contract import Transaction
 from store.messaging import dead_letters, inbox
 from tests.helpers.databases import change, rows
@@ -17,6 +20,7 @@ from tests.unit.workers.cli.filled_store import message
 from tests.unit.workers.web.console_desk import BUG, Desk, desk, fail
 from workers.web.console import failures
 from workers.web.console.request_context import TrialResult
+from workers.web.console.safe_text import SafeText
 
 __all__ = ["desk"]  # a fixture
 
@@ -77,3 +81,43 @@ async def test_a_filter_without_matches_does_not_hide_other_outgoing_messages(de
     page = (await desk.browser.get("/outgoing?name=submission.status_report&state=refused")).text
     assert "No outgoing messages need your decision" not in page
     assert "Show all" in page
+
+
+@pytest.mark.parametrize("ending", ["replay all", "resolved elsewhere", "failed again"])
+async def test_a_new_incident_starts_at_the_first_step(desk: Desk, monkeypatch, ending) -> None:
+    result = TrialResult(SafeText("The trial has ended."), is_good=ending != "failed again")
+    monkeypatch.setattr(failures, "_await_outcome", AsyncMock(return_value=result))
+    cause = await fail(desk.site.store, 2)
+    path = f"/failures/{cause}"
+    await desk.sign_in()
+    assert "Old reason" in await desk.said(path, {"do": "try", "upto": "2", "why": "Old reason"})
+    if ending == "replay all":
+        await desk.said(path, {"do": "replay", "upto": "2", "why": "Old reason"})
+    else:
+        await change(desk.site.store, "UPDATE dead_letters SET state = 'replayed'")
+    await fail(desk.site.store, 1, first=2)
+    if ending == "failed again":  # The new dead letter then belongs to the message of the trial.
+        await change(desk.site.store, "UPDATE dead_letters SET seq = 1 WHERE state = 'open'")
+    desk.site.snapshots.forget()
+    page = (await desk.browser.get(path)).text
+    assert ("Old reason" in page) == (result.text in page) == (ending == "failed again")
+
+
+@pytest.mark.parametrize("damage", ["", "shortened", "too large"])
+async def test_a_compressed_file_is_described_and_shown_unpacked(desk: Desk, monkeypatch, damage) -> None:
+    now, packed = datetime.now(UTC), gzip.compress(b"TH*4.2*1*01**20260101*1200*P**~~PAT*ALDER~" + b"DSP*00~" * 99)
+    envelope = replace(message("m1"), body=packed[:-9] if damage == "shortened" else packed, content_encoding="gzip")
+    if damage == "too large":
+        monkeypatch.setattr(Limits, "body_bytes_max", lambda *_: 200)
+
+    async def fail_packed(tx: Transaction) -> None:
+        (seq,) = (await inbox.claim_all(tx, [envelope], now)).values()
+        await inbox.settle(tx, seq, "dead", None, now)
+        await dead_letters.put(tx, seq=seq, envelope=envelope, reason=BUG, origin="process", attempts=5, now=now)
+
+    await desk.site.store.write(fail_packed)
+    await desk.sign_in()
+    assert ("not JSON" in (await desk.browser.get("/messages/1")).text) == bool(damage)
+    assert ("PAT*ALDER" in (await desk.browser.post("/messages/1/reveal", {"no": "1", "why": "Asked."})).text) != bool(
+        damage
+    )

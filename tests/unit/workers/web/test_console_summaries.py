@@ -4,11 +4,12 @@ from __future__ import annotations
 
 import re
 from datetime import timedelta
-from unittest.mock import AsyncMock
+from unittest.mock import AsyncMock, Mock
 
 import pytest
 
 from handlers.sweeps import sweeps
+from messages.errors import Misconfigured
 from store.dispensing import dispensers
 from store.operations import failures, paused
 from store.operations.audit import Operator
@@ -73,6 +74,24 @@ async def test_the_rabbitmq_headline_names_the_worst_state_of_a_queue(bench, mon
     await pause_for_two_hours(bench, "pmp.files")
 
     assert headline(await open_page(bench, "/broker", amqp_url="amqps://broker.invalid/")) == expected
+
+
+async def test_the_queues_are_listed_if_only_the_management_api_fails(bench, monkeypatch):
+    management = Mock(queues=AsyncMock(side_effect=Misconfigured("The password was rejected.")))
+    monkeypatch.setattr("workers.web.console.broker.depths", AsyncMock(return_value=[Depth("pmp.files", 4711, 1)]))
+    monkeypatch.setattr("workers.web.console.broker.build_management_client", lambda _: management)
+    page = await open_page(bench, "/broker", amqp_url="amqps://broker.invalid/")
+    assert headline(page) == "All active queues have a consumer"
+    assert ("4,711" in page, "management API has failed" in page, "password was rejected" in page) == (True, True, True)
+
+
+@pytest.mark.parametrize(
+    ("component", "expected"), [("clinical_alerts", "Some jobs are paused"), ("mail", "All jobs are on schedule")]
+)
+async def test_a_paused_job_is_not_on_schedule(bench, component, expected):
+    await bench.store.write(lambda tx: runs_well(tx, bench.clock()))
+    await pause_for_two_hours(bench, component)
+    assert headline(await open_page(bench, "/schedule")) == expected
 
 
 async def test_pharmacy_reporting_is_not_monitored_until_a_pharmacy_is_registered(bench):
