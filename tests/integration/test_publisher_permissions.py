@@ -69,6 +69,19 @@ async def test_rule_61_the_broker_stops_what_the_table_forbids(site: SubprocessS
     assert site.counted.states() == {"done": 2}
 
 
+async def test_rule_61_a_forbidden_message_does_not_fail_others_on_its_channel(
+    site: SubprocessSite, management: Management
+) -> None:
+    await management.ask(
+        "POST", "definitions", body=build_permissions({USER: ["ticket.opened"]}, vhost=management.vhost)
+    )
+    async with Publisher(_as_user(site.amqp_url), app_id="portal") as portal:
+        forbidden = portal.publish_body("mail.bounced", b"{}", content_type=JSON, message_id="m1")
+        permitted = [portal.publish(example_ticket(name), message_id=name) for name in "abcd"]
+        refusal, *confirmed = await asyncio.gather(forbidden, *permitted, return_exceptions=True)
+    assert (type(refusal), confirmed) == (NotAuthorised, list("abcd"))
+
+
 async def test_a_shortened_pattern_means_the_same_to_rabbitmq(site: SubprocessSite, management: Management) -> None:
     forbidden = ["account.login_succeeded", "import.accounts"]
     allowed = [kind for kind in all_kinds() if kind not in forbidden]
