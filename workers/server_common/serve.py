@@ -9,6 +9,7 @@ import socket
 import ssl
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
+from ipaddress import IPv4Network
 from pathlib import Path
 
 import structlog
@@ -122,6 +123,16 @@ def open_listener(address: str, server_name: str) -> socket.socket | None:
         return None
 
 
+def _add_ipv6_forms(proxies: str) -> str:
+    """Add to a list of addresses and networks the form in which a dual-stack proxy names them: ``::ffff:10.42.7.3``."""
+    entries = [entry.strip() for entry in proxies.split(",")]
+    for entry in tuple(entries):
+        with suppress(ValueError):
+            network = IPv4Network(entry)
+            entries.append(f"::ffff:{network.network_address}/{96 + network.prefixlen}")
+    return ",".join(entries)
+
+
 async def serve(
     app: Starlette,
     listening: socket.socket,
@@ -146,6 +157,7 @@ async def serve(
         timeout_graceful_shutdown=_GRACE_SECONDS,
         ssl_certfile=certificate_file,
     )
+    config.forwarded_allow_ips = _add_ipv6_forms(str(config.forwarded_allow_ips))  # It is FORWARDED_ALLOW_IPS.
     config.load()
     if isinstance(certificate, ssl.SSLContext):
         config.ssl = certificate

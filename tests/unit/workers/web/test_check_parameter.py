@@ -1,5 +1,8 @@
 """A guess at ``?check`` is rejected if it would do the opposite of what it says."""
 
+import json
+from datetime import UTC, datetime, timedelta
+
 import httpx2
 import pytest
 
@@ -10,12 +13,16 @@ from workers.settings import Settings
 from workers.web.http_api import HttpApi
 
 
-async def post(query):
+def read_sample(kind):
+    return json.loads((ROOT / f"messages/samples/{kind}.json").read_bytes())
+
+
+async def post(query, kind="ticket.opened", fields=None):
     api = HttpApi("amqp://127.0.0.1/", None, build_programme(Settings()), Limits())
-    body = (ROOT / "messages/samples/ticket.opened.json").read_bytes()
+    body = json.dumps(fields or read_sample(kind))
     async with httpx2.AsyncClient(transport=httpx2.ASGITransport(api.app()), base_url="http://localhost") as client:
         return await client.post(
-            f"/messages/ticket.opened?{query}", content=body, headers={"Content-Type": "application/json"}
+            f"/messages/{kind}?{query}", content=body, headers={"Content-Type": "application/json"}
         )
 
 
@@ -37,3 +44,15 @@ async def test_a_true_check_validates(query):
 @pytest.mark.parametrize("query", ["", "dry_run=false", "trace=1"])
 async def test_other_requests_go_on_to_be_sent(query):
     assert (await post(query)).json()["code"] == "login_missing"
+
+
+@pytest.mark.parametrize(("days_ago", "is_valid"), [(2, True), (-900, False)])
+async def test_json_records_get_the_checks_of_a_file(days_ago, is_valid):
+    day = str(datetime.now(UTC).date() - timedelta(days=days_ago))
+    record = read_sample("dispensation.record_submitted") | {"written_on": day, "filled_on": day}
+    single = await post("check", "dispensation.record_submitted", record)
+    kind = "dispensation.records_submitted"
+    listed = (await post("check", kind, read_sample(kind) | {"records": [record]})).json()
+    assert (single.status_code, "R04" in single.text) == (200 if is_valid else 422, not is_valid)
+    assert (listed["status"], "R04" in json.dumps(listed)) == ("accepted" if is_valid else "refused", not is_valid)
+    assert (listed["kind"], bool(listed["text"])) == (kind, True)

@@ -110,6 +110,8 @@ def test_a_file_name_is_read_from_the_beginning_of_its_header() -> None:
     """Python needs seconds for a long header. Nobody needs a login to send one."""
     assert parse_file_name('attachment; filename="june 1.dat"') == "june 1.dat"
     assert parse_file_name("attachment; filename*=UTF-8''j%C3%BCn.dat") == "jün.dat"
+    for encoding in ("utf-8", "latin-1"):
+        assert parse_file_name('attachment; filename="cañon.dat"'.encode(encoding).decode("latin-1")) == "cañon.dat"
     assert not parse_file_name(f'a;"{";" * 2000}"; filename="june 1.dat"')
 
 

@@ -46,6 +46,7 @@ async def post(client, body, kind="ticket.opened", **headers):
     headers = {"Content-Type": "application/json", "Idempotency-Key": "k", "Prefer": "wait=0"} | headers
     response = await client.post(f"/messages/{kind}", content=body, headers=headers)
     assert response.status_code == 202, response.text
+    assert response.json()["kind"] == kind
     return response.headers["location"]
 
 
@@ -59,6 +60,7 @@ async def test_a_reused_key_leads_to_its_refusal(client, bench, queued):
     assert await poll(client, first, second, earlier_form, "/answers/k") == [202, 202, 202, 404]
     await bench.process(queued[0])
     assert await poll(client, first, second, repeat) == [200, 202, 200]
+    assert (await client.get(first)).json()["kind"] == "ticket.opened"
     assert (await client.get(second)).headers["location"] == second
     await bench.process(*queued[1:])
     assert await poll(client, first, second, repeat, earlier_form, "/answers/k") == [200, 422, 200, 200, 200]
