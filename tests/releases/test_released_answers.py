@@ -61,10 +61,21 @@ def without_new_lists(released, today):
     return today | {"ListPage": page}
 
 
+def changes_in_what_we_send(released, today, names):
+    """Return what we may send today and released schemas refuse. We are the sender, so the sides and the words are swapped."""
+    opposites = {
+        "no longer allows": "now also allows",
+        "is required now": "is no longer required",
+        "is gone": "is new",
+        "a narrower": "a wider",
+    }
+    changes = breaking_changes(today, released, names)
+    return sorted({re.sub("|".join(opposites), lambda words: opposites[words[0]], change) for change in changes})
+
+
 def unreadable(released, today):
-    """Return what today's answers may contain and released schemas refuse. Here we are the sender, so the sides are swapped."""
     names = [name for name in parts_of_answers(released) if name in today]
-    return sorted(set(breaking_changes(without_new_lists(released, today), released, names)))
+    return changes_in_what_we_send(released, without_new_lists(released, today), names)
 
 
 def test_real_answers_fit_the_released_schemas_and_keep_their_keys(answered):
@@ -89,7 +100,12 @@ def test_answers_have_no_new_value_or_type(release):
 def test_events_have_no_new_value_or_type(release):
     released = document(release, "events.json")
     today = {name: message["payload"] for name, message in asyncapi()["components"]["messages"].items()}
-    assert breaking_changes(today, released, list(released)) == []
+    assert changes_in_what_we_send(released, today, list(released)) == []
+
+
+def test_an_added_value_is_described_as_added():
+    released, today = {"category": {"enum": ["low"]}}, {"category": {"enum": ["low", "question"]}}
+    assert changes_in_what_we_send(released, today, ["category"]) == ["category now also allows ['question']"]
 
 
 def test_reports_on_files_have_no_new_verdict_or_severity():

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import re
+import sqlite3
+from contextlib import closing
 
 import pytest
 
+from store.operations import effects
 from store.statements import migrations, split_script
 from tests.releases.frozen import lines
 from tests.releases.migration_digests import ENGINES, digest_of
@@ -55,3 +58,31 @@ def test_new_migrations_only_add(engine):
 )
 def test_a_statement_that_takes_away_is_noticed(part, expected):
     assert only_adds(part) is expected
+
+
+def list_audited_columns(monkeypatch, scripts):
+    """Return the columns that the integrity check compares with the audit trail, if these are the migrations."""
+    monkeypatch.setattr(effects, "migrations", lambda _: [("", script) for script in scripts])
+    inserts = effects.list_permanent_inserts.__wrapped__().values()
+    return {(insert.table, column) for insert in inserts for column in insert.columns}
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("added", "expected"), [("", set()), ("UPDATE reviews SET seq = seq + 1;", {("reviews", "seq")})]
+)
+def test_new_migrations_change_no_column_that_the_last_release_compares_with_its_audit_trail(
+    monkeypatch, added, expected
+):
+    """After a rollback, its integrity check would report each such row as tampered with."""
+    names = released("sqlite")
+    old = [script for name, script in migrations("sqlite") if name in names]
+    new = [script for name, script in migrations("sqlite") if name not in names]
+    with closing(sqlite3.connect(":memory:")) as connection:
+        connection.executescript(";".join(part for script in old for part in split_script(script)))
+        old_columns = set(connection.execute("SELECT t.name, c.name FROM sqlite_master t, pragma_table_info(t.name) c"))
+    without_updates = [
+        part for script in new for part in split_script(script) if not part.lstrip().startswith("UPDATE")
+    ]
+    before = list_audited_columns(monkeypatch, [*old, *without_updates]) & old_columns
+    assert before - list_audited_columns(monkeypatch, [*old, *new, added]) == expected
