@@ -228,6 +228,8 @@ def _write_advice(page: _Page, subject: Subject) -> str | None:
             "Fills that pharmacies reported, corrected or voided after an earlier page was retrieved are not updated on "
             "that page. To see such changes, submit a new request."
         )
+    if omissions := subject.describe_omissions():
+        sentences.append(omissions)
     if _may_omit_npi_fills(subject):
         sentences.append(_EARLIER_APPROVAL)
     return " ".join(sentences) or None

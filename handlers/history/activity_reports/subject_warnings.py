@@ -57,8 +57,8 @@ async def _describe_shared_number(tx: Transaction, request: Request, subject: Su
     if evidence is None:
         return None
     return (
-        f"This number appears to be shared. {evidence} The report would list the patients of everyone who uses it. "
-        "If the case is about one prescriber, ask the investigator to request that prescriber's own NPI instead."
+        f"This number appears to be shared. {evidence} The report would list the patients of everyone who uses it "
+        "without a suffix. If the case is about one prescriber, ask the investigator to request that prescriber's NPI instead."
     )
 
 

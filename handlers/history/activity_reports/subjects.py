@@ -11,6 +11,7 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from handlers.history.activity_reports.prescriber_fills import FullName, is_among_names
+from messages.values.identifiers import dea_is_valid
 from store.accounts import accounts
 from store.accounts.accounts import Account
 from store.contract import Transaction
@@ -60,6 +61,15 @@ class Subject:
         That is so for a prescriber's own list, and for an approval from before release 0.9.0.
         """
         return not self.entered
+
+    def describe_omissions(self) -> str | None:
+        """Return what the report on a DEA number lacks, if that number may be a hospital's."""
+        if self.names or not dea_is_valid(self.entered):
+            return None
+        return (
+            "This report omits any fills that have this DEA number with a prescriber's suffix, as at a hospital. "
+            "To see those, request a report on that prescriber's NPI."
+        )
 
 
 class _EnteredNumber(NamedTuple):

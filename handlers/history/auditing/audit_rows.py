@@ -8,7 +8,7 @@ patient has fills under the clinician's own DEA number, NPI or pharmacy.
 from __future__ import annotations
 
 import json
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from itertools import chain
@@ -29,6 +29,7 @@ from store.history import query_origins
 from store.history.query_origins import Origin
 from store.history.searches import Search
 from store.operations import unprocessed
+from store.patients.patients import find_patient_ids
 from store.reviews.reviews import Numbers
 
 
@@ -38,13 +39,15 @@ class _Fills:
 
     patients: Sequence[LoadedPatient]
     numbers_by_clinician: Mapping[str, Numbers]
+    current_ids: Mapping[str, str]
+    """Each patient's ID after all merges."""
     is_complete: bool
     """Whether no record can be missing, so that a clinician's absence from them proves something."""
 
     def classify(self, search: Search, patient_ids: Sequence[str]) -> OwnFills:
         """Return whether the patients of a search have a record with one of the clinician's numbers."""
         numbers = self.numbers_by_clinician[_get_clinician_id(search)]
-        records = select_patient_records(patient_ids, self.patients)
+        records = select_patient_records({self.current_ids[patient_id] for patient_id in patient_ids}, self.patients)
         columns = ("prescriber_dea", "prescriber_npi", "dispenser")
         reported_numbers = {record.row[column] for record in records for column in columns}
         if reported_numbers.intersection(numbers):
@@ -65,7 +68,7 @@ async def audited_searches(
     searches = [_assign_view(search, audited) for search in found] if audited else found
     patients_by_search = {search: audited or _get_patient_ids(search) for search in searches if _is_clinical(search)}
     queried_ids = [search.patient_id for search in searches if search.act == "query" and search.patient_id]
-    patient_ids = chain(queried_ids, *patients_by_search.values())
+    patient_ids = set(chain(queried_ids, *patients_by_search.values()))
     fills = await _load_fills(tx, patient_ids, set(map(_get_clinician_id, patients_by_search)), now=now)
     own_fills = {search: fills.classify(search, ids) for search, ids in patients_by_search.items()}
     return tuple(
@@ -75,13 +78,14 @@ async def audited_searches(
 
 
 async def _load_fills(
-    tx: Transaction, patient_ids: Iterable[str], clinician_ids: Iterable[str], *, now: datetime
+    tx: Transaction, patient_ids: Collection[str], clinician_ids: Iterable[str], *, now: datetime
 ) -> _Fills:
     has_backlog = await _has_backlog(tx, now=now)  # This comes first, because a file may be stored while we read.
     unprojected = UnprojectedRecords(tx)
     patients = await load_patients_with_unprojected(unprojected, extract_keys(patient_ids))
     numbers_by_clinician = {user_id: await numbers_in_fills(tx, user_id) for user_id in sorted(clinician_ids)}
-    return _Fills(patients, numbers_by_clinician, is_complete=not has_backlog and unprojected.complete_to is None)
+    is_complete = not has_backlog and unprojected.complete_to is None
+    return _Fills(patients, numbers_by_clinician, await find_patient_ids(tx, patient_ids), is_complete)
 
 
 async def _has_backlog(tx: Transaction, *, now: datetime) -> bool:
@@ -154,29 +158,22 @@ def _describe_search(
 ) -> AuditedSearch:
     user = users.get(search.requester_id)
     supervisor = users.get(search.on_behalf_of)
-    audited_user = users.get(_get_audited_user_id(search))
-    has_only_id = search.act == "query" and search.patient_id
-    names = _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
-    chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
     # If an operator made the search, the user has attested to nothing, and needs no fill to explain it.
     operator = search.operator or origin.operator
-    # A clinician's request is refused unless the user attests that the patient is a current one.
-    is_attested = search.act == "request" and _is_clinical(search) and not operator
+    is_attested = _needs_attestation(search) and not operator
     return AuditedSearch(
         at=search.asked_at,
         act=_classify_action(search),
-        # The state is the request's status, or the error code of a refusal.
-        outcome=search.state if search.act in ("request", "refused") else None,
+        outcome=_get_outcome(search),
         requester=search.requester_id,
         requester_name=user.name if user else None,
         role=user.role if user else None,
         on_behalf_of=search.on_behalf_of or None,
         on_behalf_of_name=supervisor.name if supervisor else None,
-        names=tuple(names),
+        names=tuple(_list_searched_names(search, patients)),
         animal=Animal.model_validate_json(search.animal) if search.animal else None,
-        chosen=tuple(map(Similar.model_validate_json, chosen)),
-        # The subject is the prescriber, pharmacy or user that was asked about in place of a patient.
-        subject=audited_user.name if audited_user else search.subject or None,
+        chosen=_list_chosen_persons(search),
+        subject=_name_subject(search, users),
         case_number=search.case_number or None,
         reason=search.reason or None,
         is_attested=is_attested or None,
@@ -186,6 +183,32 @@ def _describe_search(
         operator=operator or None,
         operator_id=build_operator_id(operator) if operator else None,
     )
+
+
+def _needs_attestation(search: Search) -> bool:
+    """Return whether the search would have been refused unless the user attested that the patient is a current one."""
+    return search.act == "request" and _is_clinical(search)
+
+
+def _get_outcome(search: Search) -> str | None:
+    """Return the status of a request, or the error code of a refusal."""
+    return search.state if search.act in ("request", "refused") else None
+
+
+def _list_searched_names(search: Search, patients: Sequence[LoadedPatient]) -> list[Similar]:
+    has_only_id = search.act == "query" and search.patient_id
+    return _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
+
+
+def _list_chosen_persons(search: Search) -> tuple[Similar, ...]:
+    chosen = [person for patient_id, person in json.loads(search.persons) if patient_id in search.patient_ids]
+    return tuple(map(Similar.model_validate_json, chosen))
+
+
+def _name_subject(search: Search, users: Mapping[str, Account]) -> str | None:
+    """Return the prescriber, pharmacy or user that was asked about in place of a patient."""
+    audited_user = users.get(_get_audited_user_id(search))
+    return audited_user.name if audited_user else search.subject or None
 
 
 def _classify_action(search: Search) -> AuditedAct:

@@ -66,7 +66,7 @@ async def has_joined_namesakes(tx: Transaction, request: Request, patient_id: st
     """Return whether a decision since the approval may have added a namesake's records to those that it covers.
 
     Rejoining separated records does that. So can a closed mix-up, and any other decision of an administrator, after which
-    different addresses no longer separate people. Those count only if the records alone would suggest several people.
+    different addresses no longer separate people. Those count only if the records were several people's at the approval.
     """
     assert request.decided_at is not None, "only an approved request is collected"
     own_ids = await _load_own_ids(tx, patient_id)
@@ -76,7 +76,8 @@ async def has_joined_namesakes(tx: Transaction, request: Request, patient_id: st
     if not acts and not await _has_closed_mix_up(tx, own_ids, since=request.decided_at):
         return False
     ids_at_approval = await _load_ids_at_approval(tx, request, patient_id)
-    return await _suggest_namesakes(tx, await _load_covered_records(tx, request, patient_id, ids_at_approval))
+    records = await _load_covered_records(tx, request, patient_id, ids_at_approval)
+    return await _suggest_namesakes(tx, records, approved_at=request.decided_at)
 
 
 async def _load_own_ids(tx: Transaction, patient_id: str) -> set[str]:
@@ -96,16 +97,38 @@ async def _has_closed_mix_up(tx: Transaction, ids: Collection[str], *, since: da
     return any(mix_up.state == "declined" and mix_up.decided_at and mix_up.decided_at >= since for mix_up in mix_ups)
 
 
-async def _suggest_namesakes(tx: Transaction, records: Sequence[ParsedRecord]) -> bool:
-    """Return whether the records under one of the keys would be several people's if nobody had decided about them."""
+async def _suggest_namesakes(tx: Transaction, records: Sequence[ParsedRecord], *, approved_at: datetime) -> bool:
+    """Return whether the records under one of the keys would be several people's without the decisions since the approval."""
     human_records = [record for record in records if record.traits.animal is None]
     frequencies = ValueFrequencies()
     await load_value_frequencies(tx, collect_name_variants(human_records), frequencies)
-    for key in {record.key for record in human_records}:
+    keys = {record.key for record in human_records}
+    by_home = not await _was_joined_by_administrator(tx, keys, before=approved_at)
+    for key in keys - await _find_dismissed_ids(tx, keys, before=approved_at):
         key_records = [record for record in human_records if record.key == key]
-        if len(group_by_person(key_records, frequencies, by_home=True)) > 1:
+        if len(group_by_person(key_records, frequencies, by_home=by_home)) > 1:
             return True
     return False
+
+
+async def _was_joined_by_administrator(tx: Transaction, keys: Collection[str], *, before: datetime) -> bool:
+    """Return whether the last decision of an administrator about one of the keys merged or rejoined its records."""
+    for key in keys:
+        decisions = await patients.load_decisions(tx, [key])
+        acts = [decision.act for decision in decisions if not decision.is_automatic and decision.decided_at < before]
+        if acts and acts[-1] in ("merged", "rejoined"):
+            return True
+    return False
+
+
+async def _find_dismissed_ids(tx: Transaction, ids: Collection[str], *, before: datetime) -> set[str]:
+    """Return the IDs whose mix-up has been closed since before a time. New evidence of a namesake would have reopened it."""
+    closed = [
+        proposal
+        for proposal in await proposals.load_by_keys(tx, ids)
+        if proposal.is_mix and proposal.state == "declined"
+    ]
+    return {mix_up.patient_id for mix_up in closed if mix_up.decided_at and mix_up.decided_at < before}
 
 
 async def _load_covered_records(

@@ -14,7 +14,7 @@ from typing import Final
 from handlers.context import HandlerContext
 from handlers.history.disclosure.answers import sealed_answer, store_reply, validate_reply_key
 from handlers.history.disclosure.included_patients import list_viewed_ids
-from handlers.history.searches.proposal_descriptions import describe_proposal
+from handlers.history.searches.proposal_descriptions import describe_proposal, may_be_mixed
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import split_patient_id
 from handlers.patients.search import Search
@@ -41,14 +41,31 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
         raise Refuse("request_unknown", "No request with this ID was found for this user.", field="request_id")
     if not request.patient_ids:
         raise Refuse("no_report", "This request did not produce a patient report.", field="request_id")
-    for released_id in request.patient_ids:
-        _, current_id = await patients.resolve(context.tx, *split_patient_id(released_id))
+    resolved = [await patients.resolve(context.tx, *split_patient_id(one)) for one in request.patient_ids]
+    current_ids = {patient.patient_id for patient in resolved}
+    matched_ids = await _add_note_to_matches(context, current_ids)
+    for current_id in sorted(current_ids):
+        if current_id in matched_ids and not await may_be_mixed(
+            context.tx, current_id, context.policy, now=context.now
+        ):
+            continue
         evidence = [f"two persons in one report: request {request.request_id}"]
         # Without another patient, this proposes a mix-up instead of a match.
         await proposals.propose_match(
             context.tx, current_id, other_patient="", evidence=evidence, now=context.now, text=message.text or ""
         )
     return DONE
+
+
+async def _add_note_to_matches(context: HandlerContext[PatientMixReported], patient_ids: set[str]) -> set[str]:
+    """Add the user's note to the open matches among the patients of a report, and return the patients of those matches."""
+    message = context.message
+    note = f"A user reported that a report with both records shows two people. {message.text or ''}"
+    pairs = [pair for pair in await proposals.load_open_pairs(context.tx, patient_ids) if patient_ids.issuperset(pair)]
+    for pair in sorted(pairs):
+        # The note is no evidence, because that would count in favor of the match.
+        await proposals.propose_match(context.tx, *pair, evidence=(), now=context.now, text=note)
+    return set().union(*pairs)
 
 
 # The reply has patient data, so ``sealed_answer`` encrypts it to the client's key, and it bypasses the outbox.

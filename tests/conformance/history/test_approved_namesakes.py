@@ -101,6 +101,47 @@ async def test_an_approval_ends_when_namesakes_are_joined(office, patients, deta
     assert await count_fills(office, "NEW") > 1
 
 
+async def merge_first_name(office):
+    await office.fills("Nora", "Stone", BORN_ON)
+    await decide(office, PatientMerged(patient_id=find_key(), same_as=(find_key("STONE"),), **DECISION))
+
+
+async def separate_and_rejoin(office):
+    await decide(office, PatientToldApart(patient_id=find_key(), **DECISION))
+    await rejoin(office)
+
+
+@pytest.mark.parametrize(
+    ("patients", "join", "fill_count"),
+    [(({}, ELSEWHERE), merge_first_name, 3), (({}, ELSEWHERE), separate_and_rejoin, 2), ((ANN, ROSE), keep_as_one, 2)],
+)
+async def test_an_approval_outlasts_a_merge_if_its_records_were_joined_before(office, patients, join, fill_count):
+    await prepare(office, *patients)
+    await join(office)
+    await approve(office, "R-1")
+    await merge_another_name(office)
+    assert await count_fills(office, "R-1") == fill_count
+
+
+async def reopen_mix_up(office):
+    await decide(office, PatientMixReopened(proposal=await keep_as_one(office), **DECISION))
+
+
+async def merge_into_the_other_name(office):
+    await office.fills("Nora", "Stone", BORN_ON)
+    await decide(office, PatientMerged(patient_id=find_key("PARK"), same_as=(find_key("STONE"),), **DECISION))
+
+
+@pytest.mark.parametrize("earlier", [reopen_mix_up, merge_into_the_other_name])
+async def test_an_earlier_decision_that_left_namesakes_apart_keeps_no_approval(office, earlier):
+    await prepare(office, {}, ELSEWHERE)
+    await earlier(office)
+    await approve(office, "R-1", zip="06360")
+    await merge_another_name(office)
+    refusal = await office.send(HistoryReportCollected(requester="KIM", request_id="R-1", answer_key=a_key()))
+    assert getattr(refusal, "code", None) == "not_approved"
+
+
 async def test_an_approval_outlasts_a_closed_mix_up_that_joins_nobody(office):
     await prepare(office, ANN, {})
     await approve(office, "R-1")

@@ -29,6 +29,7 @@ from store.statements import migrations, split_script
 from tests.helpers.backlogs import let_a_file_wait
 from tests.helpers.databases import change
 from tests.helpers.histories import SearchOffice, a_key
+from tests.helpers.merges import DECISION
 from tests.helpers.people import DELEGATE, PRESCRIBER, link, open_account
 from tests.helpers.records import NOW, know_drugs
 
@@ -168,6 +169,22 @@ async def test_a_pharmacist_has_the_fills_under_each_number_of_the_pharmacy(offi
     await office.fills(*MARIA, dispenser=reported)
     await office.ask("RX", *MARIA)
     assert (await by_user(office, "RX")).searches[0].own_fills == "some"
+
+
+@pytest.mark.parametrize("direction", [1, -1])
+async def test_a_fill_under_a_merged_name_is_the_prescribers_own(office, direction):
+    await open_account(office.store, "CY", PRESCRIBER, dea="BT1234563")
+    await office.fills(*MARIA)
+    await office.fills(
+        "Maria", "Maiden", MARIA[2], prescriber={"dea": "BT1234563", "last_name": "SAMPLE", "first_name": "SAM"}
+    )
+    await office.read_all()
+    searched_id = await patient_id(office, await office.ask("CY", *MARIA), "CY")
+    maiden_id = await patient_id(office, await office.ask("ADA", "Maria", "Maiden", MARIA[2]), "ADA")
+    assert (await by_user(office, "CY")).searches[0].own_fills == "none"
+    kept_id, merged_id = (searched_id, maiden_id)[::direction]
+    await office.send(PatientMerged(patient_id=kept_id, same_as=(merged_id,), **DECISION))
+    assert (await by_user(office, "CY")).searches[0].own_fills == "some"
 
 
 async def test_a_patient_is_found_under_merged_names_and_in_searches_without_a_report(office):
