@@ -126,6 +126,26 @@ async def test_alerts_reach_the_prescriber_and_posted_ones_the_administrators(of
         assert (await read(office, "posted_alerts", administrator=ADMINISTRATOR, only=only)).items == expected
 
 
+@pytest.mark.parametrize("is_separated", [False, True])
+async def test_a_posted_alert_names_a_patient_with_old_fills_to_those_who_may_know(office, is_separated) -> None:
+    """The author has had a report, but after a separation, that may have been about a namesake."""
+    for zip_code in ("06103", "06510"):
+        await office.fills("Robin", "Example", "1980-01-01", filled_on=date(2025, 1, 5), patient={"zip": zip_code})
+    await office.read_all()
+    await office.ask("BO", "Robin", "Example", "1980-01-01", period={"from_on": date(2025, 1, 1), "to_on": NOW.date()})
+    for author in ("ADA", "BO"):
+        await office.send(
+            PatientAlertPosted(alert_id=author, author=author, patient=ROBIN, concern="misuse", text="Look.")
+        )
+    if is_separated:
+        key = derive_patient_key(ROBIN)
+        await office.send(PatientToldApart(patient_id=key, administrator=ADMINISTRATOR, reason="Two people."))
+    posted = (await read(office, "posted_alerts", administrator=ADMINISTRATOR)).items
+    assert [alert.patient.first_name for alert in posted] == ["ROBIN"] * 2
+    own = [(await read(office, "own_alerts", reader=author)).items[0] for author in ("ADA", "BO")]
+    assert [bool(alert.patient.first_name) for alert in own] == [False, not is_separated]
+
+
 async def test_tickets_have_their_answers_and_pages(office: SearchOffice) -> None:
     """The requester sees the answers. Administrators see all open tickets, the oldest first."""
     for number in range(21):

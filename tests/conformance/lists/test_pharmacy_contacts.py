@@ -9,8 +9,13 @@ import pytest
 from pydantic import ValidationError
 
 from handlers.outcomes import Done
-from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationZeroReported
-from messages.dispenser import DispenserRegistered
+from messages.dispensation import (
+    DispensationFileSubmitted,
+    DispensationFileUploaded,
+    DispensationListRequested,
+    DispensationZeroReported,
+)
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from tests.helpers.asap_writer import write_transaction, write_void, write_zero_report
 from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
@@ -122,6 +127,19 @@ async def test_only_its_uploader_sees_a_file_that_failed(office):
     assert await listed(office, "submissions", BEN) == ()
     assert await rows(office.store, "SELECT contact FROM submissions") == [("ann@example.org",)]
     assert [one.allows_sender for one in await listed(office, "pharmacies", ANN)] == [False]
+
+
+async def test_missing_days_are_found_by_any_number_of_the_pharmacy(office):
+    entry = registered("AB1234563", ANN).model_dump(include={"name", "dispenser_kind", "contact_email"}) | {
+        "dea": "BT1234563"
+    }
+    assert isinstance(await office.send(DispenserChanged(dispenser="AB1234563", **entry)), Done)
+    office.now += timedelta(days=7)
+    for only, expected in (("BT1234563", ["BT1234563"]), ("AB1234563", ["BT1234563"]), ("AS1234563", [])):
+        own = await read(office, "missing_days", address=ANN, only=only)
+        assert [one.dispenser for one in own.items] == expected
+    senders = await office.send(DispensationListRequested(list="missing_days", only="BT1234563"), sender="switch")
+    assert [one["dispenser"] for one in senders.result["items"]] == ["BT1234563"]
 
 
 async def test_a_zero_report_covers_its_days_once(office):
