@@ -44,6 +44,7 @@ Time = Annotated[str, Format(r"^([01][0-9]|2[0-3]):[0-5][0-9]:[0-5][0-9]Z$", "mu
 WHOLE = BeforeValidator(lambda value: int(value) if isinstance(value, float) and value.is_integer() else value)
 """Accepts 30.0 as the integer 30, as JSON Schema does."""
 Amount = Annotated[Decimal, Field(ge=0, max_digits=11, strict=False)]
+AnyQuantity = Annotated[Decimal, Field(max_digits=11, strict=False)]
 Quantity = Annotated[Decimal, Field(gt=0, max_digits=11, strict=False)]
 
 
@@ -115,7 +116,7 @@ class Ingredient(Part):
     number: Annotated[int, Field(ge=0, le=99), WHOLE, Asap("CDI01")]
     product_qualifier: Annotated[Code, Asap("CDI02")] = "01"
     product_id: Annotated[Text, Asap("CDI03")]
-    quantity: Annotated[Quantity, Asap("CDI04")]
+    quantity: Annotated[AnyQuantity, Asap("CDI04")]
     dosage_units: Annotated[Code | None, Asap("CDI05")] = None
     schedule: Annotated[Code | None, Asap("CDI06")] = None
 

@@ -82,8 +82,12 @@ class RegisterLookup:
         """Return whether a number differs from the dispenser's registered one, or belongs to another dispenser."""
         registered_numbers = (dispenser.dea, dispenser.npi, dispenser.ncpdp)
         dea, npi, ncpdp = numbers
-        if dea and dea == dispenser.dea and self._may_share_npi(dispenser, npi):
+        # The sites of an organization share an NPI, which only one entry can list.
+        has_own_dea = bool(dea) and dea == dispenser.dea
+        if has_own_dea and not dispenser.npi:
             npi = ""
+        if has_own_dea and self._may_share_ncpdp(dispenser, ncpdp):
+            ncpdp = ""
         for number, registered_number in zip((dea, npi, ncpdp), registered_numbers, strict=True):
             if not number or number == registered_number or number in dispenser.former_numbers:
                 continue
@@ -91,11 +95,11 @@ class RegisterLookup:
                 return True
         return False
 
-    def _may_share_npi(self, dispenser: Dispenser, npi: str) -> bool:
-        """Return whether the dispenser may have another entry's NPI, as a program's sites do. Only one entry can list it."""
-        holder = self._entries.get(npi)
+    def _may_share_ncpdp(self, dispenser: Dispenser, ncpdp: str) -> bool:
+        """Return whether the dispenser may have another entry's NCPDP number, as a program's sites do."""
+        holder = self._entries.get(ncpdp)
         return (
-            not dispenser.npi
+            not dispenser.ncpdp
             and holder is not None
             and (self._counts_as_program(dispenser) or self._counts_as_program(holder))
         )

@@ -67,6 +67,8 @@ _undated_checks = FieldChecks(VERSION, date.max, Memo(iso_date))
 
 _AGE_YEARS_MAX: Final = 120
 _DAYS_SUPPLY_MAX: Final = 365
+_COUNT_MAX: Final = 99
+"""ASAP has two digits for the number of a refill or a partial fill."""
 
 _is_padded = compile_padding_pattern(_SEPARATOR).search
 _Record = TypeVar("_Record", bound=Record)
@@ -125,7 +127,8 @@ class RecordChecks:
         # This runs for every record, so it calls few functions and stops at the first doubt.
         return bool(
             _has_ordered_dates(record, self._born_after, self._today)
-            and record.fill_number <= record.refills_authorized
+            and 0 <= record.fill_number <= record.refills_authorized <= _COUNT_MAX
+            and 0 <= record.partial_fill <= _COUNT_MAX
             and 0 < record.days_supply <= _DAYS_SUPPLY_MAX
             and content.quantity
             and _is_normal_ndc(record.product_qualifier, record.product_id, self._ndc_digits)
@@ -219,7 +222,7 @@ def _has_ordered_dates(record: Record, born_after: date, today: date) -> bool:
     """Return whether the birth and the prescription precede the fill, the sale follows it, and none is in the future."""
     filled_on = record.filled_on
     return (
-        record.written_on <= filled_on <= (record.sold_on or today) <= today
+        born_after < record.written_on <= filled_on <= (record.sold_on or today) <= today
         and born_after < record.patient.date_of_birth <= filled_on
     )
 

@@ -53,17 +53,17 @@ async def _find_by_former_numbers(context: HandlerContext[DispenserRegistered]) 
 
 
 async def _refuse_second_site(context: HandlerContext[DispenserRegistered], holders: Mapping[str, Dispenser]) -> None:
-    """Keep a treatment program's second site from replacing the entry that has their shared NPI (rule 48)."""
+    """Keep a treatment program's second site from replacing the entry that has their shared NPI or NCPDP number (rule 48)."""
     message = context.message
-    holder = holders.get("npi")
-    if holder is None or not (holder.dea and message.dea) or holder.dea == message.dea:
+    field, holder = next(iter(holders.items()))
+    if not (holder.dea and message.dea) or holder.dea == message.dea:
         return
     if message.facility == PROGRAM or await is_protected(context.tx, [holder.dea]):
         text = (
-            "This NPI belongs to a dispenser with another DEA number. Register another site of a treatment program without "
-            "the shared NPI. After a sale, change the existing entry with dispenser.changed."
+            "This number belongs to a dispenser with another DEA number. Register another site of a treatment program without "
+            "the shared NPI and NCPDP number. After a sale, change the existing entry with dispenser.changed."
         )
-        raise Refuse("number_taken", text, field="npi")
+        raise Refuse("number_taken", text, field=field)
 
 
 async def choose_key(context: HandlerContext[DispenserRegistered]) -> str:

@@ -216,6 +216,21 @@ async def test_a_second_site_with_the_same_npi_is_not_a_sale(registry, first_sit
     assert (await registry.disclosed(), await registry.tasks(UNREGISTERED)) == (set(), set())
 
 
+async def test_a_second_site_does_not_replace_the_entry_with_its_ncpdp_number(registry):
+    await registry.change(CLINIC, npi=NPI, ncpdp="0700004", facility=PROGRAM)
+    refusal = await registry.register(NEW, ncpdp="0700004")
+    assert (refusal.code, refusal.field) == ("number_taken", "ncpdp")
+    await registry.register(NEW, facility=PROGRAM)
+    assert faults((await registry.fill(NEW, 1, npi=NPI, PHA02="0700004")).result) == []
+
+
+@pytest.mark.parametrize(("own_npi", "expected"), [(None, []), ("1111111112", [("R21", "warning", None)])])
+async def test_an_ordinary_pharmacy_without_an_npi_may_send_a_shared_one(registry, own_npi, expected):
+    await registry.register("BT1234563", npi=NPI)
+    await registry.register(NEW, npi=own_npi)
+    assert faults((await registry.fill(NEW, 1, npi=NPI)).result) == expected
+
+
 async def test_the_imported_fills_of_a_second_site_are_hidden(registry):
     await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
     await registry.fill(NEW, 1, "import", npi=NPI)
