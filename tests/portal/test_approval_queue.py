@@ -181,7 +181,8 @@ async def test_another_portals_document_shows_its_location_and_is_previewed_once
     assert location in (await admin.open(path)).text
     assert admin.main.all("img", "object") == []
     assert not [link for link in admin.main.all("a") if location in link.get("href")]
-    assert location in (await admin.follow("Download Photo ID")).text
+    assert "Download" not in admin.text
+    assert location in (await admin.open(f"{path}/documents/D-1")).text
     own_page = await (await portal.browser(person)).open(f"/registrations/{person.id}/documents/D-1")
     assert (own_page.title, location in own_page.text) == ("Document unavailable", False)
 

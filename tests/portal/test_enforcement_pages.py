@@ -121,3 +121,14 @@ async def test_the_approver_is_warned_while_the_agencys_roster_lacks_the_request
         assert ("Not on roster" in (await admin.open("/admin/requests")).text) == (not persons)
         await (await admin.open("/admin/today")).follow(f"Report request by {officer.name}")
         assert ("not on the latest roster" in admin.text) == (not persons)
+
+
+async def test_the_roster_offers_to_record_a_training_only_for_an_account(portal):
+    approver, applicant = await portal.person(ADMIN), await portal.applicant(OFFICER)
+    await portal.does(
+        ApprovalAgencyListReceived, administrator=approver.email, agency=applicant.form["agency_name"], official_name="Pat",
+        official_title="Chief", sent_on=portal.today, persons=({"name": applicant.name, "email": applicant.email},),
+    )  # fmt: skip
+    admin = await (await portal.browser(approver)).open("/admin/agencies")
+    assert "Record it after the registration is approved" in (await admin.follow(applicant.form["agency_name"])).text
+    assert "Record training" not in admin.text

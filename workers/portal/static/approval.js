@@ -17,6 +17,6 @@ function isDisplayed(preview) {
 }
 
 for (const card of unseenCards) {
-  for (const type of ["click", "auxclick"]) card.querySelector("[data-download]").addEventListener(type, () => markAsSeen(card));
+  for (const type of ["click", "auxclick"]) card.querySelector("[data-download]")?.addEventListener(type, () => markAsSeen(card));
   addEventListener("load", () => isDisplayed(card.querySelector(".preview")) && markAsSeen(card));
 }

@@ -84,6 +84,7 @@ async def decide_changes(context: RequestContext) -> Response:
         registration=registration,
         forms={action.form.name: action.form for action in actions},
         lacks_documents=lacks_documents,
+        download_ids=await registration_parts.find_download_ids(context, registration.documents),
         upload=upload,
         parts=registration_parts,
         back=("Account changes", _LIST_PATH),

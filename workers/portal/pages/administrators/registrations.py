@@ -123,6 +123,7 @@ async def _render_registration(
         unreviewed=unreviewed,
         unopened_ids=await registration_approval.list_unopened_ids(context, unreviewed),
         preview_types=await _detect_preview_types(context, registration),
+        download_ids=await registration_parts.find_download_ids(context, registration.documents),
         upload=upload,
         anchors=_name_anchors(registration),
         parts=registration_parts,

@@ -6,6 +6,7 @@ The pages of applicants and of administrators share this module.
 from __future__ import annotations
 
 import asyncio
+from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import date
 from typing import Final
@@ -241,6 +242,17 @@ def describe_location(document: ListedDocument) -> str:
     """Tell staff where another system keeps a document. Return an empty string if this portal received it."""
     is_ours = document.location == f"portal:{document.sha256}"
     return "" if is_ours else f"Another system received this document, and keeps it at: {document.location}"
+
+
+async def find_download_ids(context: RequestContext, uploads: Iterable[ListedDocument]) -> set[str]:
+    """Return the IDs of the documents that this portal received, or of which it has a copy."""
+    folder = context.site.settings.documents
+    return {
+        upload.document_id
+        for upload in uploads
+        if not describe_location(upload)
+        or await asyncio.to_thread(documents.detect_stored_type, folder, upload.sha256) is not None
+    }
 
 
 async def download(context: RequestContext, registration: ListedRegistration) -> Response:
