@@ -154,6 +154,13 @@ async def test_a_taper_sends_nothing_and_the_return_to_the_first_dose_is_a_rise(
     assert emails == [{0: 1}, {}, {}, {}, {}, {}, {}, {0: 1}, {}]
 
 
+async def test_each_rise_after_a_taper_is_emailed(practice):
+    await practice.register(0)
+    mme_by_day = dict(zip(range(-160, 0, 31), (360, 90, 135, 210, 210, 330), strict=True))
+    emails = [await practice.fill(p.MORPHINE_ER_30, mme, 30, on) for on, mme in mme_by_day.items()]
+    assert emails == [{0: 1}, {}, {0: 1}, {0: 1}, {}, {0: 1}]
+
+
 @pytest.mark.parametrize(
     ("lower_mme", "days", "later_mme", "emails"),
     [(120, 14, 180, {0: 1}), (120, 13, 240, {}), (120, 14, 179, {}), (60, 14, 90, {0: 1})],
@@ -326,6 +333,17 @@ async def test_a_corrected_days_supply_that_confirms_the_dose_is_emailed_again(p
     assert await practice.fill(p.OXYCODONE_15, 180, 30, -10, reported_on=-8, status="revise", **record) == {0: 1}
     assert await practice.fill(p.OXYCODONE_15, 180, 300, -10, reported_on=-6, status="revise", **record) == {}
     assert await practice.fill(p.OXYCODONE_15, 180, 30, -10, reported_on=-4, status="revise", **record) == {}
+
+
+@pytest.mark.parametrize(("corrected_days", "is_viewed"), [(30, False), (290, True)])
+async def test_a_correction_on_the_day_of_a_view_reopens_an_alert_only_with_news(practice, corrected_days, is_viewed):
+    await practice.register(0)
+    record = {"prescription_number": f"viewed{corrected_days}"}
+    await practice.clinic.fill(p.OXYCODONE_15, 180, 300, 0, **record)
+    await practice.clinic.alerted()
+    await practice.read_report()
+    await practice.fill(p.OXYCODONE_15, 180, corrected_days, 0, status="revise", **record)
+    assert [alert.is_viewed for alert in await practice.list_alerts()] == [is_viewed]
 
 
 async def test_a_late_record_and_a_void_that_move_the_first_day_send_nothing_again(practice):

@@ -44,7 +44,8 @@ async def mark_unmatched_prescriptions(
 
     ``roles`` says which prescribers are exempt from reviews. A site that has changed the standard roles must pass its own.
     """
-    unmatched = await _find_unmatched_fills(tx, fills, policy, roles or standard_roles())
+    current_fills = [fill for line, fill in zip(report.fills, fills, strict=True) if "superseded" not in line.marks]
+    unmatched = await _find_unmatched_fills(tx, current_fills, policy, roles or standard_roles())
     lines = tuple(
         line.model_copy(update={"marks": (*line.marks, "no_matching_search")}) if fill.record.key in unmatched else line
         for line, fill in zip(report.fills, fills, strict=True)

@@ -7,7 +7,7 @@ from handlers.patients.keys import Person, patient_key
 from handlers.patients.model import ValueFrequencies
 from handlers.patients.name_variants import build_name_variant
 from handlers.patients.value_frequencies import _hash, load_value_frequencies
-from messages.patient import PatientMergeDeclined, PatientProposalsListed, PatientToldApart
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientProposalsListed, PatientToldApart
 from tests.conformance.history.identities import KEY, LICENSE, MARIA, STAMFORD
 from tests.helpers.databases import change
 from tests.helpers.patient_matches import ADMINISTRATOR, proposals
@@ -118,6 +118,36 @@ async def test_a_common_name_at_another_address_is_a_choice_until_an_administrat
     assert proposal.evidence == ("different addresses: 2 persons",)
     await office.send(PatientMergeDeclined(proposal=proposal.no, **ADMINISTRATOR))
     assert len((await office.ask("ADA", *MARIA)).report.fills) == 3
+
+
+@pytest.mark.parametrize(
+    ("before_merge", "after_merge", "fills"),
+    [
+        pytest.param({}, STAMFORD, [1, 3], id="a stranger in another town"),
+        pytest.param(STAMFORD, STAMFORD, [4], id="an address that the administrator saw"),
+        pytest.param({"middle_name": "ANN"}, {"middle_name": "ROSE"}, [1, 3], id="a namesake at the same address"),
+    ],
+)
+async def test_a_merge_holds_only_for_the_variants_that_the_administrator_saw(office, before_merge, after_merge, fills):
+    await office.fills(*MARIA)
+    await office.fills(*MARIA, patient=before_merge)
+    await office.fills("Maria", "Olmeda", BORN)
+    await proposals(office)
+    misspelled = patient_key(Person("Olmeda", "Maria", BORN, "F", ""))
+    await office.send(PatientMerged(patient_id=KEY, same_as=(misspelled,), **ADMINISTRATOR))
+    await make_common(office)
+    await office.fills(*MARIA, patient=after_merge)
+    answer = await office.ask("ADA", *MARIA)
+    chosen = [await office.choose("ADA", await office.ask("ADA", *MARIA), person.no) for person in answer.persons]
+    assert sorted(len(choice.report.fills) for choice in chosen or [answer]) == fills
+
+
+async def test_a_new_street_in_the_same_zip_code_is_compared(office):
+    await office.fills(*MARIA, patient={"address": "55 BIRCH RD"})
+    await office.fills("Maria", "Maple", BORN)
+    assert not await proposals(office)
+    await office.fills(*MARIA)
+    assert len(await proposals(office)) == 1
 
 
 async def test_a_second_fact_joins_a_common_name_at_another_address(office):

@@ -2,6 +2,8 @@
 
 from datetime import timedelta
 
+import pytest
+
 from messages.history import HistoryActivityRequested
 from messages.patient import PatientMerged
 from tests.helpers.databases import rows
@@ -58,3 +60,14 @@ async def test_after_a_merge_a_search_under_either_name_matches(office):
     earlier = {"last_name": "MARRIED"}
     await bring(office.store, record("3", patient=earlier, written_on=(TODAY - timedelta(days=9)).isoformat(), **OWN))
     assert list_marked(await read_activity(office, "A-2")) == ["3"]
+
+
+@pytest.mark.parametrize(("revised_days", "marked"), [(3, []), (30, ["12"])])
+async def test_a_superseded_record_needs_no_review(office, revised_days, marked):
+    await bring(office.store, record("7", quantity="120", **OWN))
+    await office.read_all()
+    revision = record("7", quantity="12", days_supply=revised_days, status="revise", **OWN)
+    await bring(office.store, revision, now=NOW + timedelta(minutes=1))
+    report = await read_activity(office, "R-1")
+    assert [fill.quantity for fill in report.fills if "no_matching_search" in fill.marks] == marked
+    assert await office.count("missed_reviews") == len(marked)
