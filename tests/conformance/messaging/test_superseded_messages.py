@@ -224,6 +224,8 @@ APPLIED_SINCE_UPGRADE = {
     "removal of a link that an extract repeats": Story([link()], unlink(), [IMPORT_LINK], LINKS, []),
 }  # fmt: skip
 
+PROGRAM_ENTRY = """SELECT name, facility, closed_on, (SELECT count(*) FROM dispenser_submitters WHERE sender = 'vendor')
+    FROM dispensers"""
 PARTLY_APPLIED = {
     "retirement": Story([], profile(job="Dentist", employment="retired"), [profile(job="Surgeon")],
                         "SELECT job, why FROM accounts JOIN eligibility_reports USING (account_id)",
@@ -243,6 +245,14 @@ PARTLY_APPLIED = {
     "treatment program": Story(
         [register()], edit(facility="treatment_programme"), [edit(name="Main")], "SELECT name, facility FROM dispensers",
         [("Main", "treatment_programme")],
+    ),
+    "registered treatment program": Story(
+        [], register(facility="treatment_programme", submitters=("vendor",)), [register(name="Main")], PROGRAM_ENTRY,
+        [("Main", "treatment_programme", None, 0)],
+    ),
+    "closed treatment program": Story(
+        [register()], register(facility="treatment_programme"), [CLOSE_PHARMACY], PROGRAM_ENTRY,
+        [("Corner", "treatment_programme", "2026-06-01", 0)],
     ),
 }  # fmt: skip
 
