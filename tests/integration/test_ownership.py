@@ -167,6 +167,26 @@ async def test_a_lost_message_is_a_finding_although_it_is_older_than_the_backup_
     await each_once(site, load)
 
 
+async def test_a_lost_message_that_another_one_hides_in_its_queue_is_found_by_the_printed_step(site, tmp_path):
+    await declare(site.amqp_url, factory.build_management_client(site.settings()), plan_topology(), journal=True)
+    load = tickets(2)
+    await publish(site.amqp_url, load[:1])
+    async with await aio_pika.connect(site.amqp_url) as connection, connection.channel() as channel:
+        await (await channel.get_queue("pmp.ticket")).purge()
+        worker = await site.start("worker")
+        await publish(site.amqp_url, load[1:])
+        await each_once(site, load[1:])
+        await site.stop(worker)
+        await publish(site.amqp_url, load[1:])
+        site.store = str(shutil.copy(site.store, tmp_path / "restored.db"))
+        code, told = await site.pmp("recover")
+        assert (code, "uncertain" in told) == (0, True)
+        await (await channel.get_queue("pmp.ticket")).purge()  # A worker would drop the duplicate.
+    assert json.loads((await site.pmp("recover", "--dry-run", "--json"))[1])["new"] == 1
+    assert (await site.pmp("recover"))[0] == 1
+    await each_once(site, load)
+
+
 async def test_a_read_in_the_middle_of_a_claim_does_not_keep_the_host(amqp_url, monkeypatch):
     store_id = new_id()
     async with aclosing(DatabaseMarker(amqp_url)) as reader, aclosing(DatabaseMarker(amqp_url)) as claimer:

@@ -19,8 +19,9 @@ from aio_pika.exceptions import PublishError
 from handlers.secrets.stored_bodies import open_body
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
-from messages.errors import Permanent
+from messages.errors import BrokerAway, Permanent
 from messages.message import Message
+from store.operations.clocks import CLOCK_SKEW_MAX
 from workers.broker.connection import DeliveryFailed, connected, get_kind, to_envelope
 from workers.broker.delivery_buffer import Delivered
 from workers.broker.topology import JOURNAL
@@ -35,6 +36,12 @@ from workers.recovery.record_format import ROWS_BYTES_MAX
 
 _CLOCK_SKEW = timedelta(seconds=5)
 """A change record has the time of a worker's clock, but RabbitMQ finds the start of a reading by its own."""
+_LATE_MARKER_DELAYS_SECONDS = (2.0, 20.0)
+"""A late marker must follow the start of the consumer, which takes a moment, or up to 14 seconds beside a silent node."""
+
+
+class _StartInFuture(BrokerAway):
+    """By RabbitMQ's clock, the start time is still to come. It then delivers only new entries, and so no end marker."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -62,7 +69,17 @@ class JournalReader:
         # If the consumer meets an unexpected error, the tracker logs it and stores it in the database for `pmp status`.
         failures = FailureTracker(processor.store, processor.clock, self.machine)
         settings = _build_reader_settings(arguments, processor.limits)
-        await _Reading(self.amqp_url, settings, arguments, failures, end_id, handle, on_skip).run()
+        reading = _Reading(self.amqp_url, settings, arguments, failures, end_id, handle, on_skip)
+        late_markers = asyncio.create_task(_mark_late(self.amqp_url, reading.late_id))
+        try:
+            await reading.run()
+        finally:
+            late_markers.cancel()
+            await asyncio.gather(late_markers, return_exceptions=True)
+        if reading.has_missed_end:
+            raise _StartInFuture(
+                "The journal cannot be read from a time that RabbitMQ's clock has not reached. Check the clocks."
+            )
         return True
 
     async def read_records(self, made_since: datetime | None, on_record: Callable[[bytes], None]) -> bool:
@@ -72,7 +89,12 @@ class JournalReader:
             for delivery in filter(is_change_record, batch):
                 on_record(delivery.body)
 
-        return await self.read_batches(made_since - _CLOCK_SKEW if made_since else None, handle)
+        if made_since is None:
+            return await self.read_batches(None, handle)
+        try:
+            return await self.read_batches(made_since - _CLOCK_SKEW, handle)
+        except _StartInFuture:  # A busy site's last minutes take long to read, so this is not the first choice.
+            return await self.read_batches(made_since - CLOCK_SKEW_MAX, handle)
 
     async def read_messages(
         self, since: datetime | None, on_batch: Callable[[Sequence[Envelope]], Awaitable[None]]
@@ -136,7 +158,13 @@ class _Reading:
     end_id: str
     handle: Handle
     on_skip: Callable[[range], None]
+    has_missed_end: bool = field(default=False, init=False)
+    """Whether a late marker has arrived before the end marker, so that the reading began after that."""
     _is_finished: bool = field(default=False, init=False)
+
+    @property
+    def late_id(self) -> str:
+        return f"{self.end_id} late"
 
     async def run(self) -> None:
         """Read until the end marker has arrived."""
@@ -187,6 +215,15 @@ class _Reading:
         await self.handle(batch)
         self.arguments[OFFSET_HEADER] = get_offset(batch[-1]) + 1
         self._is_finished |= any(is_marker(delivery, self.end_id) for delivery in batch)
+        if not self._is_finished and any(is_marker(delivery, self.late_id) for delivery in batch):
+            self._is_finished = self.has_missed_end = True
+
+
+async def _mark_late(amqp_url: str, late_id: str) -> None:
+    """Append further markers, for a reader that would otherwise wait forever."""
+    for delay_seconds in _LATE_MARKER_DELAYS_SECONDS:
+        await asyncio.sleep(delay_seconds)
+        await _mark_end(amqp_url, late_id)
 
 
 async def _mark_end(amqp_url: str, end_id: str) -> bool:
