@@ -7,7 +7,7 @@ an address: ``rejections.py`` gets the refusals that might, and permanent ones w
 
 For example, the content of emails to A and B gets "550 5.7.1", and they are treated as refused. When C gets it too, the refusal
 is site-wide, and A and B become due again. An email that keeps being refused while others are accepted in between is eventually
-blamed after all, if the refusal is temporary or may concern its address.
+blamed after all, unless a permanent refusal may be a quota.
 """
 
 from __future__ import annotations
@@ -29,9 +29,10 @@ _SYSTEM = ("3.", "4.5")  # RFC 3463 §3.4, §3.5
 _SYSTEM_OR_POLICY = (*_SYSTEM, "7.")  # RFC 3463 §3.8
 _CODES_ABOUT_EMAIL = (552, 555)
 """Without a status, these say that the email is too large or has unsupported options."""
-_TEMPORARY_RECURRENCES_MAX = 3
-_PERMANENT_RECURRENCES_MAX = 1
+_RECURRENCES_MAX = 3
 """An email is blamed when it was refused again this often, each time after the server had accepted others."""
+_ADDRESS_RECURRENCES_MAX = 1
+"""The same, if the refusal is permanent and may concern the address."""
 _SPARED_MAX = 10_000
 """Emails that are never accepted would otherwise be remembered forever. Forgetting one only delays the blame for it."""
 
@@ -80,6 +81,8 @@ class Refusals:
     """The notices in each streak that is still too short."""
     _site_wide_codes: set[_Codes] = field(default_factory=set)
     _accepted_count: int = 0
+    _relented_count: int = 0
+    """That count when the server last accepted an email that it had refused permanently, as a quota does but no filter."""
     _spared: dict[int, _Spared] = field(default_factory=dict)
     """By outbox number, oldest first."""
 
@@ -90,6 +93,8 @@ class Refusals:
         self._site_wide_codes = {codes for codes in self._site_wide_codes if not codes.is_permanent}
         for notice in notices:
             self._spared.pop(notice.no, None)
+            if notice.reply.endswith(ALL_RECIPIENTS_SUFFIX):
+                self._relented_count = self._accepted_count
 
     def judge(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> SiteWideRefusal | None:
         """Record and classify the refusal of one email's notices. Return None if it concerns this email alone."""
@@ -106,7 +111,7 @@ class Refusals:
             return None
         self._site_wide_codes.add(codes)
         wrongly_blamed = self._streaks.pop(codes, [])
-        self._spare([*wrongly_blamed, first_notice])
+        self._spare([*wrongly_blamed, first_notice], refusal)
         return SiteWideRefusal(wrongly_blamed)
 
     def _completes_streak(self, notice: LeasedMessage, refusal: Temporary | Refused) -> bool:
@@ -115,25 +120,25 @@ class Refusals:
         is_recipient_rejected = isinstance(refusal, Refused) and not refusal.is_after_recipient
         return len(recipients) >= (_REJECTED_RECIPIENTS_MIN if is_recipient_rejected else _STREAK_RECIPIENTS)
 
-    def _spare(self, notices: Sequence[LeasedMessage]) -> None:
+    def _spare(self, notices: Sequence[LeasedMessage], refusal: Temporary | Refused) -> None:
         """Remember that these notices were not blamed, in order to notice if they keep being refused."""
         for notice in notices:
-            self._spared[notice.no] = _Spared(self._accepted_count, self._count_recurrences(notice))
+            self._spared[notice.no] = _Spared(self._accepted_count, self._count_recurrences(notice, refusal))
         while len(self._spared) > _SPARED_MAX:
             oldest_number = next(iter(self._spared))
             del self._spared[oldest_number]
 
     def _keeps_recurring(self, notice: LeasedMessage, refusal: Temporary | Refused) -> bool:
         """Return whether this email was refused so often, while others were accepted, that it must be the cause."""
-        recurrences = self._count_recurrences(notice)
-        if isinstance(refusal, Refused):
-            return _may_concern_address(refusal) and recurrences >= _PERMANENT_RECURRENCES_MAX
-        return recurrences >= _TEMPORARY_RECURRENCES_MAX
+        recurrences = self._count_recurrences(notice, refusal)
+        if isinstance(refusal, Refused) and not _may_concern_content(refusal):
+            return _may_concern_address(refusal) and recurrences >= _ADDRESS_RECURRENCES_MAX
+        return recurrences >= _RECURRENCES_MAX
 
-    def _count_recurrences(self, notice: LeasedMessage) -> int:
+    def _count_recurrences(self, notice: LeasedMessage, refusal: Temporary | Refused) -> int:
         """Return how often a notice was refused again after other emails had been accepted, including this time."""
         spared = self._spared.get(notice.no)
-        if spared is None:
+        if spared is None or (_may_concern_content(refusal) and spared.accepted_count < self._relented_count):
             return 0
         were_others_accepted = spared.accepted_count < self._accepted_count
         return spared.recurrences + 1 if were_others_accepted else spared.recurrences
@@ -172,6 +177,12 @@ def _read_codes(refusal: Temporary | Refused) -> _Codes:
 def _may_concern_address(refusal: Refused) -> bool:
     """Return whether the server refused before it had accepted the recipient, and names neither its system nor a policy."""
     return not refusal.is_after_recipient and not _read_codes(refusal).detail.startswith(_SYSTEM_OR_POLICY)
+
+
+def _may_concern_content(refusal: Temporary | Refused) -> bool:
+    """Return whether the server refused permanently after it had accepted the recipient, and does not name its system."""
+    is_after_recipient = isinstance(refusal, Refused) and refusal.is_after_recipient
+    return is_after_recipient and not _read_codes(refusal).detail.startswith(_SYSTEM)
 
 
 def _was_site_wide_before(notice: LeasedMessage, refusal: Temporary | Refused) -> bool:

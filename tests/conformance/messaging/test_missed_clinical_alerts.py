@@ -6,6 +6,7 @@ import pytest
 
 from messages.mail import MailAddressRestored, MailBounced
 from tests.helpers.databases import change, rows
+from tests.helpers.mail_site import MailSite, people
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
 from tests.helpers.reminders import Practice
@@ -85,3 +86,23 @@ async def test_a_full_mailbox_is_tried_weekly_until_it_works_or_is_suppressed(
 ):
     assert await fill_mailbox(new_practice, until=full_until) == days
     assert len(await rows(new_practice.store, "SELECT 1 FROM bounced_addresses")) == is_suppressed
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("bounce_day", "later_days"), [(1, [2]), (6, [13])], ids=["resent at once", "too late to resend"]
+)
+async def test_an_email_that_bounces_in_a_wave_is_made_up_for_once(new_practice, bounce_day, later_days):
+    practice, colleagues = new_practice, people(7)
+    await raise_alert(practice, "ROBIN", FIRST)
+    site = MailSite(practice.store, now=practice.bench.now)
+    await site.record_sent([ADDRESS, *colleagues])
+    assert list(await run_days(practice, 1, 1)) == [1]
+    site.now = practice.bench.now
+    await site.record_sent(colleagues)
+    site.now += (bounce_day - 1) * DAY + timedelta(minutes=5)
+    await site.bounce("4.4.1", ADDRESS, *colleagues)
+    assert await rows(practice.store, "SELECT 1 FROM mail_failures WHERE cause IS NULL") == []
+    practice.server.received.clear()
+    subjects_by_day = await run_days(practice, bounce_day + 1, 22)
+    assert [day for day, subjects in subjects_by_day.items() if "clinical alert" in str(subjects)] == later_days

@@ -105,6 +105,16 @@ async def test_the_task_about_a_forwarding_address_names_its_account_and_ends_wi
     assert await list_tasks(site) == ()
 
 
+@pytest.mark.parametrize("final", ["ada@example.org", "left@example.org"])
+@pytest.mark.parametrize("is_contact", [False, True])
+async def test_the_task_about_a_closed_account_ends_unless_it_is_a_pharmacys_contact(site, final, is_contact):
+    await open_account(site.store, "ADA")
+    await register(bench_of(site), contact_email="ada@example.org" if is_contact else GROUP)
+    await read_bounce(site, "ada@example.org", final)
+    await change(site.store, "UPDATE accounts SET state = 'deactivated'")
+    assert [task.reference for task in await list_tasks(site)] == ["AB1234563"] * is_contact
+
+
 @pytest.mark.parametrize("final", [GROUP, "left@example.org"])
 @pytest.mark.parametrize("has_closed", [False, True])
 async def test_the_task_about_a_contact_ends_when_it_is_replaced_or_its_pharmacy_closes(site, final, has_closed):

@@ -127,12 +127,13 @@ def test_the_options_of_one_connection_do_not_change_the_context_of_another(fold
     store_url = f"postgresql://database/pmp?sslrootcert={authority}"
     ordinary = {
         shared_client_context(ClientTls(ca_file=authority)),
+        SmtpTransport(SmtpSettings("mail", 587, tls="starttls", ca_file=authority))._load_context(),
         _build_tls_context(URL(amqp_url)),
         postgres_tls(store_url, ()),
     }
     assert _build_tls_context(URL(f"{amqp_url}&no_verify_ssl=1")).verify_mode == ssl.CERT_NONE
     assert postgres_tls(f"{store_url}&ssl_min_protocol_version=TLSv1.3", ()).minimum_version == ssl.TLSVersion.TLSv1_3
-    assert [context.verify_mode for context in ordinary] == 3 * [ssl.CERT_REQUIRED]
+    assert [context.verify_mode for context in ordinary] == 4 * [ssl.CERT_REQUIRED]
     assert ssl.TLSVersion.TLSv1_3 not in [context.minimum_version for context in ordinary]
 
 

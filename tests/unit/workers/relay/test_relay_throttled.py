@@ -15,7 +15,7 @@ from store.operations.audit import Operator
 from tests.helpers.databases import sqlite_store
 from tests.helpers.mail_sink import TOO_FAST, MailSink, Say
 from tests.helpers.site import Counted, until
-from tests.unit.workers.relay.bench import BEGIN, RelayBench
+from tests.unit.workers.relay.bench import BEGIN, FACTS, RelayBench
 from workers.relay import _batch_sender, mail
 from workers.relay.throttling import Throttle
 
@@ -118,6 +118,37 @@ async def test_a_refusal_of_the_site_refuses_no_mail_and_needs_a_person_now(benc
     sink.repair()
     await run(bench, sender, 2, 100)
     assert (results(bench), len(sink.mails)) == ({("sent", 1)}, 5)
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("reply", "accepted_again", "state"),
+    [
+        ("554 5.7.1 Message content rejected", 0, "refused"),
+        ("554 5.7.1 Daily quota exceeded", 4, "due"),
+        ("550 5.4.5 Daily user sending limit exceeded", 0, "due"),
+    ],
+)
+async def test_emails_that_alone_stay_rejected_are_refused_but_not_for_a_quota(
+    bench, sink, reply, accepted_again, state
+):
+    """A rolling quota accepts an email now and then, also one that it has rejected before."""
+
+    def reject(numbers):
+        sink.repair()
+        for number in numbers:
+            sink.fail("content", Say(reply), times=None, recipient=f"p{number}@")
+
+    count, sender = 3 + accepted_again, bench.sender()
+    reject(range(count))
+    await bench.stage(count)
+    await run(bench, sender, 3, 100)
+    assert results(bench) == {("due", 0)}
+    for round_number in range(1, 5):
+        reject(range(max(3, count - round_number)))
+        await stage(bench, "ticket.opened", FACTS, f"other{round_number}@example.org")
+        await run(bench, sender, 8, 40)
+    assert bench.states() == [state] * 3 + ["sent"] * (accepted_again + 4)
 
 
 async def test_the_first_mails_of_a_row_are_due_again(bench):
