@@ -303,3 +303,9 @@ async def test_a_file_with_rejected_rows_warns_that_a_later_complete_import_void
     assert "rejected rows" not in operator.notes
     await operator.imports([row("A"), row("B", product_id="93005801")], extracted_at=LAST)
     assert "rejected rows before you use --complete-for" in operator.notes
+
+
+async def test_a_differing_row_with_an_earlier_extract_time_counts_as_not_applied(operator):
+    await operator.imports([row("A", days_supply="10"), row("B")], extracted_at=LAST)
+    await operator.imports([row("A", days_supply="30"), row("B")], extracted_at=FIRST)
+    assert operator.counts == {"repeated": 2, "superseded": 1}

@@ -29,7 +29,7 @@ from workers.data_import.snapshot import Snapshot
 from workers.settings import Settings
 
 _SUPERSEDED_FILLS: Final = (
-    "Some rows were not applied again, because their fills were voided or have a later version. If that came from a wrong "
+    "Some rows were not applied, because their fills were voided or have a later version. If that came from a wrong "
     "import, repeat this command with a later --extracted-at. A pharmacy's own records always take precedence."
 )
 
