@@ -6,6 +6,7 @@ FDA's NDC directory. A correction is an operator's entry that overrides one of t
 
 A device is a diabetes supply, such as test strips. The directory does not list devices, so they are recognized by their
 labeler: a product is a device if its labeler is known to make them and sells no monitored drug, and the FDA does not list it.
+A few products of other labelers are built in.
 
 ``drug_changes.py`` writes the entries.
 """
@@ -157,7 +158,10 @@ async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Dr
         return None
     entries = {row["ndc"]: _read_entry_cached(cast("Hashable", row)) for row in rows}
     drugs = {ndc: drug for ndc in ndcs if (drug := resolve_drug(entries, ndc)) is not None}
-    possible_devices = [ndc for ndc in ndcs if ndc not in drugs and is_device_labeler(entries, extract_labeler(ndc))]
+    unlisted = [ndc for ndc in ndcs if ndc not in drugs]
+    possible_devices = [
+        ndc for ndc in unlisted if _is_builtin_device(ndc) or is_device_labeler(entries, extract_labeler(ndc))
+    ]
     if possible_devices:
         drugs |= await _find_devices(tx, possible_devices)
     return drugs
@@ -172,8 +176,8 @@ async def _find_devices(tx: Transaction, ndcs: Collection[str]) -> dict[str, Dru
     """Return the devices among these NDCs of device labelers. A product that the FDA lists is a drug, and so not a device."""
     if not _can_recognize_devices(await last_loads(tx)):
         return {}
-    devices: dict[str, Drug] = {}
-    for labeler in sorted(set(map(extract_labeler, ndcs))):
+    devices = {ndc: build_device(ndc[:-PACKAGE_DIGITS]) for ndc in ndcs if _is_builtin_device(ndc)}
+    for labeler in sorted({extract_labeler(ndc) for ndc in ndcs if ndc not in devices}):
         highest_ndc = labeler + "9" * _AFTER_LABELER_DIGITS
         rows = await tx.rows("drugs.of_labeler", labeler=labeler, last=highest_ndc)
         if any(rules_out_devices(row["source"], row["schedule"]) for row in rows):
@@ -191,7 +195,7 @@ def list_device_labelers(table: DrugTableContents) -> set[str]:
     if not _can_recognize_devices(entry.source for entry in table.entries.values()):
         return set()
     labeler_lengths = [digits - _AFTER_LABELER_DIGITS for digits in (NDC_DIGITS, NDC_DIGITS + 1)]
-    labelers = {labeler.zfill(length) for labeler in _load_builtin_labelers() for length in labeler_lengths}
+    labelers = {labeler.zfill(length) for labeler in _load_builtin_codes("labelers") for length in labeler_lengths}
     labelers.update(ndc for ndc in table.entries if len(ndc) in labeler_lengths)
     for ndc, entry in (*table.entries.items(), *table.covered.items()):
         if rules_out_devices(entry.source, entry.drug.schedule):
@@ -211,14 +215,18 @@ def extract_labeler(ndc: str) -> str:
 
 def is_device_labeler(entries: Mapping[str, DrugEntry], labeler: str) -> bool:
     """Return whether an operator's entry or the built-in list names a labeler as a maker of diabetes supplies."""
-    return labeler in entries or labeler.lstrip("0") in _load_builtin_labelers()
+    return labeler in entries or labeler.lstrip("0") in _load_builtin_codes("labelers")
+
+
+def _is_builtin_device(ndc: str) -> bool:
+    return bool(extract_labeler(ndc)) and ndc[:-PACKAGE_DIGITS].lstrip("0") in _load_builtin_codes("products")
 
 
 @cache
-def _load_builtin_labelers() -> frozenset[str]:
-    """Return the built-in device labelers without leading zeros, because an NDC of 12 digits has one more."""
+def _load_builtin_codes(level: Literal["labelers", "products"]) -> frozenset[str]:
+    """Return the built-in codes of devices without leading zeros, because an NDC of 12 digits has one more."""
     text = resources.files("store.dispensing").joinpath("device_labelers.toml").read_text("utf-8")
-    return frozenset(labeler.lstrip("0") for labeler in tomllib.loads(text)["labelers"])
+    return frozenset(code.replace("-", "").lstrip("0") for code in tomllib.loads(text)[level])
 
 
 def rules_out_devices(source: str, schedule: str) -> bool:

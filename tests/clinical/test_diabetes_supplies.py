@@ -9,12 +9,21 @@ from workers.patient_report.page import report_summary
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 
-@pytest.mark.parametrize("ndc", ["08508300021", "08470345001", "83017010903"], ids=["Omnipod", "Unifine", "Embecta"])
+@pytest.mark.parametrize(
+    "ndc",
+    ["08508300021", "08470345001", "83017010903", "08489830910", "00169185189"],
+    ids=["Omnipod", "Unifine", "Embecta", "pen needles", "NovoFine"],
+)
 async def test_pump_pods_and_pen_needles_cause_no_caution(clinic, ndc):
     await clinic.fill(ndc, 30, 90, -20)
     report = await clinic.report()
     assert [(fill.drug, fill.is_device) for fill in report.fills] == [("Diabetes supply", True)]
     assert (report.cautions, assessed(report, MME)) == ((), ("not_reached", 0))
+
+
+async def test_an_unlisted_product_of_the_maker_of_novofine_may_be_insulin(clinic):
+    await clinic.fill("00169999911", 10, 30, -20)
+    assert [fill.is_unknown for fill in (await clinic.report()).fills] == [True]
 
 
 async def test_a_caution_names_each_product_once(clinic):
