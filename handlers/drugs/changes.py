@@ -4,7 +4,8 @@ The table is keyed by NDC (National Drug Code). A full NDC is a package, and wit
 a product. Each entry has a source:
 
 - ``operator``: a correction that an operator loaded. It overrides every other source. The entry that it covers is saved,
-  and applies again when the correction is removed.
+  and applies again when the correction is removed. If a strength is set for a product that only the operator has listed,
+  that listing is saved instead, so that a later strength can start from it.
 - ``directory``: the FDA's NDC directory. It overrides examples and bulk ingredients.
 - ``earlier``: an old load that did not record its source.
 - ``bulk``: the FDA's list of unfinished drugs, which are ingredients for compounding.
@@ -53,7 +54,7 @@ async def load(store: Store, files: DrugFiles, *, now: datetime, dry_run: bool =
         draft.add_directory(files)
         if files.bulk:
             draft.add_bulk(files.bulk, unmonitored_ndcs=stored_unmonitored.keys() | files.unmonitored.keys())
-        draft.add_corrections(files.corrections.values())
+        draft.add_corrections(files.corrections.values(), has_only_strengths=files.has_only_strengths)
         draft.check_device_labelers()
 
         changed_unmonitored = {
@@ -179,12 +180,16 @@ class _DraftTable:
                 self._stop_monitoring(ndc, name)
                 self._other_products[ndc] = OtherProduct(name, kind="bulk")
 
-    def add_corrections(self, corrections: Collection[Drug]) -> None:
+    def add_corrections(self, corrections: Collection[Drug], *, has_only_strengths: bool) -> None:
         """Apply an operator's corrections, and save the FDA's entries that they replace."""
         for drug in corrections:
             old_entry = self._entries.get(drug.ndc)
             if old_entry is not None and old_entry.source in ("directory", "earlier", "bulk"):
                 self._covered[drug.ndc] = old_entry
+            elif not has_only_strengths:
+                self._forget_saved_listing(drug.ndc)
+            elif old_entry is not None and old_entry.source == "operator":
+                self._covered.setdefault(drug.ndc, old_entry)
             self._entries[drug.ndc] = DrugEntry(drug, "operator", self._loaded_at)
             self.loaded_ndcs.add(drug.ndc)
         corrected_ndcs = {drug.ndc for drug in corrections}
@@ -209,7 +214,12 @@ class _DraftTable:
                 text = f"This drug is monitored, so labeler {labeler} is not treated as a diabetes supply labeler."
                 self._add_remark("doubtful", entry.drug, text)
 
+    def _forget_saved_listing(self, ndc: str) -> None:
+        if ndc in self._covered and self._covered[ndc].source == "operator":
+            del self._covered[ndc]
+
     def remove_correction(self, ndc: str) -> None:
+        self._forget_saved_listing(ndc)
         if ndc in self._covered:
             self._entries[ndc] = self._covered.pop(ndc)
         else:
@@ -231,7 +241,7 @@ class _DraftTable:
         """Return the source of the entry that would apply without a correction."""
         entries = self._covered if self.is_corrected(ndc) else self._entries
         entry = entries.get(ndc)
-        return entry.source if entry else None
+        return entry.source if entry and entry.source != "operator" else None
 
     def _remove_examples(self) -> None:
         self._entries = {ndc: entry for ndc, entry in self._entries.items() if entry.source != "example"}

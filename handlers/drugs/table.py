@@ -89,6 +89,7 @@ class DrugFiles:
         examples: Made-up drugs for trying out the program.
         remarks: Messages for the operator.
         bulk: The FDA's unfinished drugs (ingredients for compounding), if they were read.
+        has_only_strengths: Whether the corrections only set the strengths of existing entries.
         is_current_by_ndc: Whether the FDA has not withdrawn the listing that each of the ``products`` comes from.
     """
 
@@ -101,6 +102,7 @@ class DrugFiles:
     examples: dict[str, Drug] = field(default_factory=dict)
     remarks: list[Remark] = field(default_factory=list)
     bulk: DrugFiles | None = None
+    has_only_strengths: bool = False
     is_current_by_ndc: dict[str, bool] = field(default_factory=dict, init=False, repr=False, compare=False)
 
     @property

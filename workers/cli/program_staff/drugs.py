@@ -6,6 +6,7 @@ operator's own entry, which overrides the FDA's. A package without an entry of i
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import timedelta
 from pathlib import Path
@@ -23,9 +24,8 @@ from handlers.program.dates import format_count
 from messages.errors import Permanent, PmpError, Transient
 from messages.values.date_display import format_date
 from messages.values.identifiers import normalize_ndc
-from store.contract import Transaction
 from store.dispensing import drugs as store_drugs
-from store.dispensing.drugs import Drug, resolve_drug
+from store.dispensing.drugs import Drug, DrugEntry, resolve_drug
 from workers.cli.app import POSITIVE, AsJson, DryRun, WrongUse, load_site_settings, open_existing_store, store_to_change
 from workers.cli.output import format_stored_date, print_json, print_line, print_list, print_result
 from workers.cli.program_staff.drug_downloads import download, download_bulk
@@ -302,16 +302,17 @@ async def strengths(
     Run this command after `pmp drugs load`. The strengths are saved as corrections, so updates do not overwrite them.
     The FDA's directory already includes strengths.
 
-    A drug's release type and schedule are partly inferred from its strength, so a mistakenly high strength can mark it
-    as extended-release or Schedule II. To undo that, run `pmp drugs revert NDC`, then `pmp drugs load`, and then this
-    command with the right strength.
+    A mistakenly high strength can mark a drug as extended-release or Schedule II. The right strength undoes that. If it
+    does not, run `pmp drugs revert NDC`, then `pmp drugs load` with your corrections, and then this command again.
     """
     settings = load_site_settings()
     new_strengths = read_strengths_file(file, ndc_digits=settings.programme.ndc_digits)
     async with store_to_change(settings) as store:
-        current_drugs = await store.read(_load_own_entries)
-        updated_drugs, unknown_ndcs = apply_strengths(current_drugs, new_strengths)
-        await drug_changes.load(store, DrugFiles(corrections={drug.ndc: drug for drug in updated_drugs}), now=now())
+        table = await store.read(store_drugs.load_contents)
+        covered = {ndc: entry.drug for ndc, entry in table.covered.items()}
+        updated_drugs, unknown_ndcs = apply_strengths(_select_own_entries(table.entries), new_strengths, covered)
+        corrections = {drug.ndc: drug for drug in updated_drugs}
+        await drug_changes.load(store, DrugFiles(corrections=corrections, has_only_strengths=True), now=now())
     if unknown_ndcs:
         print_notice(
             f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
@@ -329,9 +330,8 @@ async def strengths(
         print_line(f"{len(new_strengths) - len(unknown_ndcs)} strengths loaded.")
 
 
-async def _load_own_entries(tx: Transaction) -> dict[str, Drug]:
+def _select_own_entries(entries: Mapping[str, DrugEntry]) -> dict[str, Drug]:
     """Return the drugs by NDC, without the packages that follow their product's entry."""
-    entries = (await store_drugs.load_contents(tx)).entries
     return {
         ndc: complete_drug(entry.drug) for ndc, entry in entries.items() if resolve_drug(entries, ndc) is entry.drug
     }

@@ -260,6 +260,33 @@ def test_a_loaded_strength_keeps_the_label_only_if_the_amount_is_the_same(ingred
     assert changed.composition.strength == expected
 
 
+@pytest.mark.parametrize("package", ["", "01"])
+@pytest.mark.parametrize(
+    ("listed", "wrong", "right"),
+    [
+        (entry("oxycodone", "5 mg", "tablet", "II"), "50 mg", "5 mg"),
+        (entry("codeine/guaifenesin", "10/100 mg/5 mL", "syrup", "V"), "10 mg", "2 mg"),
+    ],
+)
+def test_a_corrected_strength_starts_from_the_covered_entry(listed, wrong, right, package):
+    listed = complete_drug(replace(listed, ndc="999010001"))
+    opioid, ndc = listed.composition.ingredient.partition("/")[0], listed.ndc + package
+    covered = {listed.ndc: listed}
+    (mistyped,), _ = apply_strengths(covered, {listed.ndc: Composition(opioid, wrong)})
+    assert (mistyped.schedule, mistyped.release) != (listed.schedule, listed.release)
+    (corrected,), _ = apply_strengths({listed.ndc: mistyped}, {ndc: Composition(opioid, right)}, covered)
+    assert corrected == replace(listed, ndc=ndc)
+
+
+def test_a_loaded_strength_keeps_the_operators_stricter_schedule():
+    listed = complete_drug(entry("codeine/acetaminophen", "30/300 mg", "tablet", "III"))
+    stricter = replace(listed, schedule="II")
+    changed, _ = apply_strengths(
+        {listed.ndc: stricter}, {listed.ndc: Composition("codeine", "30 mg")}, {listed.ndc: listed}
+    )
+    assert changed == [stricter]
+
+
 def test_a_loaded_strength_keeps_the_sedative_of_a_mixture():
     listed = complete_drug(entry("codeine/butalbital/aspirin/caffeine", "50/50/325/40 mg", "capsule", "III"))
     (changed,), _ = apply_strengths({listed.ndc: listed}, {listed.ndc: Composition("codeine", "30 mg")})

@@ -135,21 +135,27 @@ def test_strengths_reach_products_and_packages_and_unknown_drugs_are_named(pmp, 
         assert contains in pmp("drugs", "show", ndc)[1]
 
 
-def test_reverting_undoes_what_a_mistyped_strength_implied(pmp, tmp_path):
-    (tmp_path / "drugs.csv").write_text(
-        "ndc,name,schedule,class,monitoring,for_animals,ingredient,strength,form\n"
-        "999010001,Plain,II,opioid,over_48_hours,yes,,,tablet\n"
-    )
-
-    def load(strength):
-        (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n999010001,oxycodone,{strength}\n")
+def test_the_right_strength_undoes_what_a_mistyped_one_implied_but_no_other_correction(pmp, tmp_path):
+    def load(form):
+        (tmp_path / "drugs.csv").write_text(
+            "ndc,name,schedule,class,monitoring,for_animals,ingredient,strength,form\n"
+            f"999010001,Plain,II,opioid,over_48_hours,yes,,,{form}\n"
+        )
         pmp("drugs", "load", "drugs.csv")
+
+    def set_strength(strength):
+        (tmp_path / "strengths.csv").write_text(f"ndc,ingredient,strength\n999010001,oxycodone,{strength}\n")
         pmp("strengths", "strengths.csv")
         return pmp("drugs", "show", "99901000101")[1]
 
-    assert "oxycodone 50 mg ER tablet" in load(50)
+    load("tablet")
+    assert "oxycodone 50 mg ER tablet" in set_strength(50)
+    assert "oxycodone 5 mg tablet" in set_strength(5)
+    load("ER tablet")
+    set_strength(50)
+    assert "oxycodone 10 mg ER tablet" in set_strength(10)
     pmp("drugs", "revert", "999010001")
-    assert "oxycodone 5 mg tablet" in load(5)
+    assert json.loads(pmp("drugs", "list", "--json")[1]) == []
 
 
 @pytest.mark.parametrize(
