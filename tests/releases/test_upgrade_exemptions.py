@@ -75,12 +75,16 @@ async def test_methadone_that_was_sold_during_a_program_s_exemption_is_treatment
     assert await upgrade(store, AS_METHADONE, as_asap(), ended, status(name)) == expected
 
 
-@pytest.mark.parametrize("reason", ["administered", "treatment"])
-async def test_a_record_from_before_its_exemption_loses_its_mark_without_a_missed_review(store, reason):
+@pytest.mark.parametrize(
+    ("reason", "from_on"), [("administered", "2026-09-01"), ("treatment", "2026-09-01"), ("short_supply", "2026-06-01")]
+)
+async def test_a_record_that_its_exemption_does_not_cover_loses_its_mark_without_a_missed_review(
+    store, reason, from_on
+):
     marks, _ = await upgrade(
         store,
         as_asap(),
-        exemption(reason, "2026-09-01"),
+        exemption(reason, from_on),
         f"UPDATE dispensations SET marks = 'exempt:{reason}' WHERE {FIRST_FILE}",
         "UPDATE patient_records SET has_duty = 0",
         "UPDATE treatments SET missed = ''",

@@ -168,6 +168,36 @@ async def settle_marks(month, day):
     return await read_marks(month)
 
 
+@pytest.mark.parametrize("is_declared_later", [False, True])
+@pytest.mark.parametrize(
+    ("reasons", "exempt_numbers"),
+    [
+        (["inpatient"], {"RX2", "RX3"}),
+        (["short_supply"], {"RX4"}),
+        (["short_supply", "inpatient"], {"RX2", "RX3", "RX4"}),
+    ],
+)
+async def test_an_exemption_covers_no_record_that_contradicts_it(month, reasons, exempt_numbers, is_declared_later):
+    records = fill(1, PAT21="01"), fill(2, PAT21=""), fill(3, PAT21="09"), fill(4, PAT21="01", DSP10="2")
+    if is_declared_later:
+        await month.send_file(4, *records)
+    for reason in reasons:
+        await decide(month, DispenserExemptionDeclared, exemption=reason, from_on=june(1))
+    if not is_declared_later:
+        await month.send_file(4, *records)
+    marks = await (settle_marks(month, 5) if is_declared_later else read_marks(month))
+    assert {number for number in marks if "exempt" in marks[number]} == exempt_numbers
+
+
+async def test_an_earlier_releases_mark_on_a_long_supply_ends_without_a_missed_review(month):
+    await exempt(month, "short_supply")
+    await month.send_file(4, fill(2, DSP10="2"))
+    await change(month.store, "UPDATE dispensations SET days_supply = 30")
+    await decide(month, DispenserExemptionEnded, ended_on=june(4))
+    await settle_marks(month, 5)
+    assert await rows(month.store, "SELECT marks FROM dispensations") == [("returned",)]
+
+
 async def test_a_record_that_was_sold_during_a_shortened_exemption_keeps_its_mark(month):
     await exempt(month, "administered")
     await month.send_file(9, fill(3, DSP17="20260603"), fill(4, DSP17="20260609"))
