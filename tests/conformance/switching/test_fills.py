@@ -17,6 +17,7 @@ from openpyxl import Workbook
 from handlers.dispensing.checks.fill_cells import build_cells
 from handlers.history.searches._advice import extract_warning
 from handlers.program.policy import Policy
+from messages.asap.stream import split_records
 from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.errors import Malformed
@@ -217,6 +218,18 @@ async def test_a_file_that_cannot_be_used_says_why(on_sqlite, body, cause):
     with pytest.raises(Malformed, match=cause):
         await on_sqlite.imports(body)
     assert await on_sqlite.fills("state") == []
+
+
+@pytest.mark.parametrize("style", [Style("\\"), Style("\\", line_end=""), Style("\n", line_end=""), Style("\\", "|")])
+@pytest.mark.parametrize("is_last", [True, False])
+def test_a_joined_transaction_with_another_terminator_stops_the_import(style, is_last):
+    body = asap(fill()) + asap(fill(), style=style) + (b"" if is_last else asap(fill()))
+    with pytest.raises(Malformed, match=r"another terminator|follows the end"):
+        list(split_records(io.BytesIO(body)))
+
+
+def test_joined_transactions_with_one_terminator_are_read_despite_a_closing_remark():
+    assert len(list(split_records(io.BytesIO(asap(fill()) * 2 + b"THANK YOU")))) == 2
 
 
 async def test_a_terminator_in_a_value_keeps_only_its_record_out(on_sqlite):
