@@ -7,10 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from datetime import date
+from itertools import chain
 from typing import Final
 
 from handlers.patients.names import name_words
-from messages.history import OtherName
+from messages.history import OTHER_NAMES_MAX, OtherName
 from workers.fhir.elements import Address, Name
 
 _NAME_RANKS: Final = {"official": 0, "usual": 1, "nickname": 3, "temp": 4, "maiden": 5, "old": 5}
@@ -37,7 +38,8 @@ def list_search_names(names: Sequence[Name], today: date, *, default_first_name:
     """Return each name that a pharmacy may have reported, the current one first. The list is empty if no name can be completed.
 
     A missing component of a name is taken from the best name that has it. This keeps a name without the middle name from matching
-    a namesake. ``default_first_name`` is the first name to use if no name has one.
+    a namesake. ``default_first_name`` is the first name to use if no name has one. A second reading of the
+    given names is added only while a search has room for it.
     """
     names = rank_names(names, today)
     best_family = next((name.family for name in names if name.family), None)
@@ -45,10 +47,15 @@ def list_search_names(names: Sequence[Name], today: date, *, default_first_name:
     best_middle = next((name.given[1] for name in names if len(name.given) > 1), None)
     if not best_family or not best_given[0]:
         return []
-    variants: list[OtherName] = []
-    for name in names:
-        variants += _name_variants(name.family or best_family, name.given or best_given, best_middle)
-    return list(dict.fromkeys(variants))
+    readings = [
+        list(_name_variants(name.family or best_family, name.given or best_given, best_middle)) for name in names
+    ]
+    sent_names = {first_reading for first_reading, *_ in readings}
+    variants = list(dict.fromkeys(chain.from_iterable(readings)))
+    additional = [variant for variant in variants if variant not in sent_names]
+    room = max(OTHER_NAMES_MAX + 1 - len(sent_names), 0)
+    kept = sent_names.union(additional[:room])
+    return [variant for variant in variants if variant in kept]
 
 
 def _name_variants(family: str, given_names: Sequence[str], default_middle: str | None) -> Iterator[OtherName]:
