@@ -58,6 +58,26 @@ async def test_the_pharmacy_hears_of_what_the_report_doubts(clinic, ndc, quantit
 
 
 @pytest.mark.parametrize(
+    ("ndc", "quantity", "unit", "days", "checks", "mme"),
+    [
+        pytest.param(p.LORAZEPAM_1, 30, EACH, 1, ["R35"], None, id="30 tablets for a day"),
+        pytest.param(p.LORAZEPAM_1, 20, EACH, 1, ["R28"], None, id="20 tablets for a day"),
+        pytest.param(p.HYDROCODONE_5_ACETAMINOPHEN, 120, None, 3, ["R35"], 200, id="40 * 5 = 200 MME"),
+        pytest.param(p.METHADONE_10, 96, EACH, 4, [], 1128, id="24 * 10 * 4.7 = 1,128 MME for four days"),
+        pytest.param(p.CODEINE_GUAIFENESIN_10_IN_5, 180, ML, 3, [], 18, id="60 mL * 2 * 0.15 = 18 MME"),
+        pytest.param(p.TEST_STRIPS, 100, EACH, 3, [], None, id="test strips"),
+    ],
+)
+async def test_a_supply_that_may_be_too_short_is_named_but_counts(clinic, ndc, quantity, unit, days, checks, mme):
+    await clinic.fill(ndc, quantity, days, 0, dosage_units=unit)
+    assert [warning["check"] for warning in clinic.last_answer.get("warnings", ())] == checks
+    report = await clinic.report()
+    assert [caution.code for caution in report.cautions] == (["days_supply_short"] if "R35" in checks else [])
+    assert (report.fills[0].mme_per_day, report.summary.mme_is_complete) == (mme, True)
+    assert await clinic.alerts() == ({MME} if (mme or 0) >= 90 else set())
+
+
+@pytest.mark.parametrize(
     ("ndc", "quantity", "unit", "is_alerted"),
     [
         pytest.param(p.OXYCODONE_5, 480, ML, True, id="16 * 5 * 1.5 = 120 MME"),

@@ -16,6 +16,8 @@ from handlers.dispensing.checks.exemptions import is_reportable
 from handlers.dispensing.checks.parsing import build_check_rules
 from handlers.drugs.derived_fields import complete_drug, is_methadone
 from handlers.drugs.plausibility import (
+    SHORT_DAILY_UNITS_MAX,
+    SHORT_DAYS_MAX,
     Portion,
     QuantityDoubt,
     find_quantity_doubt,
@@ -23,6 +25,7 @@ from handlers.drugs.plausibility import (
     is_supply_too_long,
     is_wrong_unit,
     list_compound_opioids,
+    may_be_too_short,
 )
 from handlers.patients.originals import read_ingredients, read_original
 from handlers.program.policy import Policy
@@ -86,6 +89,9 @@ class DrugChecks:
         if not drugs:
             return ProductCheck(findings)
         needs_closer_look = is_compound or is_supply_too_long(drugs, days_supply) or is_wrong_unit(drugs[0], unit)
+        least, most = _NO_UNITS_SAFE if needs_closer_look else self._safe_units[products[0]]
+        if days_supply <= SHORT_DAYS_MAX:
+            most = min(most, SHORT_DAILY_UNITS_MAX)
         has_reportable_drug = any(
             is_reportable(drug, days_supply=days_supply, is_animal=species == ANIMAL, policy=self._policy)
             for drug in drugs
@@ -94,7 +100,7 @@ class DrugChecks:
             findings=findings if has_reportable_drug else (_NOT_REPORTABLE_FINDING, *findings),
             is_scheduled=any(drug.schedule for drug in drugs),
             is_reportable=has_reportable_drug,
-            safe_daily_units=_NO_UNITS_SAFE if needs_closer_look else self._safe_units[products[0]],
+            safe_daily_units=(least, most),
         )
 
     def _find_unlisted(self, products: tuple[str, ...], *, is_compound: bool) -> tuple[Finding, ...]:
@@ -131,6 +137,8 @@ class DrugChecks:
         findings = []
         if doubt := find_quantity_doubt(portions, days, is_compound=is_compound):
             findings.append(_explain_doubt(doubt, is_compound=is_compound))
+        elif not is_compound and may_be_too_short(portions[0], days):
+            findings.append(Finding("R35.short", "DSP10", found=days))
         is_warned_already = days > _YEAR_DAYS and self._rules.severity("R12.year") != "off"
         if is_supply_too_long(listed_drugs, days) and not is_warned_already:
             findings.append(Finding("R35.days", "DSP10", found=days))
