@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.reviews import threshold_crossings
+from handlers.reviews import attribution, threshold_crossings
 from store.accounts import prescriber_numbers
 from tests.helpers.databases import change, rows
 from tests.releases.stores import copies, story
@@ -159,3 +159,56 @@ async def test_a_treatment_that_0_14_0_split_gets_its_due_date_and_no_new_missed
         await site.project()
         assert await site.rows(treatments) == [(story.PRESCRIBER, str(today + timedelta(days=90)))]
         assert await site.rows(MISSED) == missed
+
+
+HOSPITAL = "AH4444446"
+OTHER_FORMS = {
+    "HAZEL": {"dea": HOSPITAL, "dea_suffix": "012", "last_name": "BIRCH", "first_name": "KIM"},
+    "QUINCE": {"dea": HOSPITAL, "dea_suffix": "12", "last_name": "BIRCH", "first_name": "KIM"},
+    "ROWAN": ONLY_NPI | {"dea": HOSPITAL, "last_name": "BURCH"},
+    "SORREL": ONLY_NPI | {"dea": HOSPITAL, "last_name": "MAIDEN"},
+}
+"""For each patient, a way to report the doctor that 0.15.0 did not count under her main number."""
+
+
+@contextmanager
+def counting_as_0_15_0(monkeypatch):
+    """Leave every record under its reported number, as 0.15.0 does with ``OTHER_FORMS``."""
+    with monkeypatch.context() as release:
+        release.setattr(threshold_crossings, "_SCHEDULES_EDITION", "5")
+        release.setattr(prescriber_numbers, "_list_suffix_pairs", lambda _numbers: ())
+        release.setattr(attribution, "_choose_number", lambda *_args, **_options: "")
+        yield
+
+
+async def test_the_recount_after_0_15_0_repeats_no_email_and_adds_no_missed_review(
+    empty_store_url, tmp_path, monkeypatch
+):
+    policy = {"mails_per_recipient_hour": 1000, "alert_prescribers": 2}
+    async with copies.upgraded("format16", empty_store_url, tmp_path, programme=policy) as site:
+        resident = f'"institution_dea_number":"{HOSPITAL}","institution_dea_suffix":"012","npi"'
+        doctors_form = f"applicant = replace(applicant, '\"npi\"', '{resident}') WHERE registration_id = 'doctor'"
+        await change(site.store, f"UPDATE registrations SET {doctors_form}")
+        with counting_as_0_15_0(monkeypatch):
+            for last_name, prescriber in OTHER_FORMS.items():
+                patient = story.patient(last_name, "LEE", "1961-04-17")
+                facts = {name: patient[name] for name in ("last_name", "first_name", "date_of_birth", "gender", "zip")}
+                await report_fill(site, last_name, last_name, story.LORAZEPAM, prescriber)
+                review = {"reviewer": "doctor", "patient": {"facts": facts}, "reviewed_at": site.clock.now.isoformat()}
+                await site.send("review.recorded", review)
+            await report_fill(site, "RX50", "HAZEL", story.LORAZEPAM, COLLEAGUE)
+            assert await email_alerts(site) == [1]
+            missed = set(await site.rows(MISSED))
+        assert await run_morning_jobs(site) == []
+        still_missed = set(await site.rows(MISSED))
+        assert still_missed < missed
+        assert len(missed - still_missed) == 3  # The review already counted for the number with the exact suffix.
+        numbers = await site.rows(f"SELECT DISTINCT prescriber FROM treatments WHERE prescriber LIKE '{HOSPITAL}%'")
+        assert numbers == [(f"{HOSPITAL}/{NPI}",)]
+
+
+async def test_the_frozen_database_of_0_15_0_is_recounted_quietly(empty_store_url, tmp_path):
+    async with copies.upgraded("format16", empty_store_url, tmp_path) as site:
+        missed = await site.rows(MISSED)
+        assert await run_morning_jobs(site) == []
+        assert await site.rows(MISSED) == missed != []
