@@ -4,7 +4,8 @@ from dataclasses import replace
 
 import pytest
 
-from store.accounts import change_requests, prescriber_numbers
+from messages.credential import CredentialChanged
+from store.accounts import change_requests, credentials, prescriber_numbers
 from tests.conformance.accounts.change_requests import approve, ask, correct, office
 from tests.helpers.databases import rows
 from tests.helpers.people import PRESCRIBER, own_numbers
@@ -61,3 +62,48 @@ async def test_the_history_names_a_dea_number_once_when_a_new_role_adds_it(offic
         await approve(office, "physician", change_id)
     history = await rows(office.store, "SELECT reason FROM account_history WHERE what = 'change_approved' ORDER BY no")
     assert [FORM["dea_number"] in reason for (reason,) in history] == [True, False]
+
+
+async def load_main_number(office):
+    return await office.store.read(lambda tx: credentials.get_number(tx, "resident", "dea"))
+
+
+async def find_suffix_holders(office, *suffixes):
+    numbers = [f"{HOSPITAL}-{suffix}" for suffix in suffixes]
+    return await office.store.read(lambda tx: prescriber_numbers.find_dea_holders(tx, numbers))
+
+
+@pytest.mark.parametrize("form", [{"institution_dea_number": HOSPITAL}, {"dea_number": f"{HOSPITAL}-012"}])
+async def test_the_status_of_a_hospitals_number_gives_it_to_no_resident(office, form):
+    await correct(office, "resident", **form)
+    before = await load_main_number(office)
+    reply = await office.send(
+        CredentialChanged(credential="dea", number=HOSPITAL, account_id="resident", status="active")
+    )
+    assert (reply.code, await load_main_number(office), await find_hospital_holders(office)) == (None, before, {})
+
+
+async def give_suffix_in_both_fields(office):
+    await correct(
+        office, "resident", dea_number=HOSPITAL, institution_dea_number=HOSPITAL, institution_dea_suffix="012"
+    )
+    assert await load_main_number(office) == f"{HOSPITAL}012"
+
+
+async def test_a_graduates_own_number_becomes_the_main_one(office):
+    await give_suffix_in_both_fields(office)
+    await ask(office, "resident", PRESCRIBER, **FORM)
+    await approve(office, "resident")
+    assert await load_main_number(office) == FORM["dea_number"]
+    assert await find_suffix_holders(office, "012") == {f"{HOSPITAL}-012": "resident"}
+    await correct(office, "resident", removed=("institution_dea_suffix",))
+    assert (await load_main_number(office), await find_suffix_holders(office, "012")) == (FORM["dea_number"], {})
+
+
+async def test_a_corrected_suffix_also_changes_the_dea_number_that_contains_it(office):
+    await give_suffix_in_both_fields(office)
+    refusal = await correct(office, "resident", removed=("institution_dea_suffix",))
+    assert (refusal.code, refusal.field) == ("form_invalid", "dea_number")
+    await correct(office, "resident", institution_dea_suffix="021")
+    assert await load_main_number(office) == f"{HOSPITAL}021"
+    assert await find_suffix_holders(office, "012", "021") == {f"{HOSPITAL}-021": "resident"}
