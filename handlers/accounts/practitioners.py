@@ -99,11 +99,8 @@ def _choose_account(
     if len(common_ids) > 1:
         return AccountMatch(placeholder_id, _SHARED_NUMBER)
     (account_id,) = common_ids
-    if account_id in open_holders:
-        # An identity is the name, email address and birth date by which two accounts are recognized as one person's.
-        identity = open_holders[account_id].identity
-        if not all(identity.is_same(holder.identity) for holder in former_holders):
-            return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
+    if account_id in open_holders and not all(map(open_holders[account_id].is_same_person, former_holders)):
+        return AccountMatch(placeholder_id, _DIFFERENT_PERSONS)
     return AccountMatch(account_id)
 
 

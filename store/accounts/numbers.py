@@ -53,6 +53,12 @@ class NumberHolder:
     """The last name on the form, and that of the account."""
     is_replaced: bool = False
     """Whether this is the DEA number on the form, but the account has another one by now."""
+    approved_identity: PersonDetails | None = None
+    """The details with which the account was approved. The user can change those in ``identity``."""
+
+    def is_same_person(self, earlier: NumberHolder) -> bool:
+        """Return whether this is the holder of an earlier account, by today's details or by those at the approval."""
+        return any(details and details.is_same(earlier.identity) for details in (self.identity, self.approved_identity))
 
     @property
     def is_open(self) -> bool:
@@ -114,6 +120,9 @@ def _read_holder(row: Row, form: Applicant, *, is_replaced: bool = False) -> Num
         is_confirmed=row["numbers_confirmed_by"] is not None,
         last_names=(form.last_name, row["last_name"]),
         is_replaced=is_replaced,
+        approved_identity=PersonDetails(
+            f"{form.first_name} {form.last_name}", row["approved_email"], form.date_of_birth
+        ),
     )
 
 
@@ -132,7 +141,7 @@ async def find_competing_accounts(tx: Transaction, number: str) -> list[NumberHo
     if not predecessors or current.is_confirmed:
         return []
     previous = predecessors[-1]
-    return [] if current.identity.is_same(previous.identity) else [previous, current]
+    return [] if current.is_same_person(previous) else [previous, current]
 
 
 async def list_shared_numbers(tx: Transaction) -> Sequence[str]:

@@ -34,6 +34,9 @@ WHERE a.no < :after AND :state IN ('', a.state) AND (
         AND words GLOB '*' || :word_4 || '*')
     OR a.account_id = :typed
     OR a.account_id IN (SELECT registration_id FROM registrations WHERE CAST(applicant AS TEXT) ->> 'npi' = :number)
+    OR a.account_id IN (SELECT registration_id FROM registrations
+        WHERE upper(CAST(applicant AS TEXT) ->> 'institution_dea_number') = substr(:number, 1, 9)
+            AND upper(replace(replace(CAST(applicant AS TEXT) ->> 'institution_dea_suffix', '-', ''), ' ', '')) = substr(:number, 10))
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('dea', 'license') AND number_key = :number)
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential = 'csp' AND match_key = :csp)
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))
@@ -49,6 +52,9 @@ WHERE a.no < :after AND CAST(:state AS TEXT) IN ('', a.state) AND (
     concat_ws(' ', a.first_name, a.last_name, a.email, r.first_name, r.last_name) ~ ALL (ARRAY[:word_1, :word_2, :word_3, :word_4])
     OR a.account_id = :typed
     OR a.account_id IN (SELECT registration_id FROM registrations WHERE CAST(applicant AS jsonb) ->> 'npi' = :number)
+    OR a.account_id IN (SELECT registration_id FROM registrations
+        WHERE upper(CAST(applicant AS jsonb) ->> 'institution_dea_number') = substr(:number, 1, 9)
+            AND upper(replace(replace(CAST(applicant AS jsonb) ->> 'institution_dea_suffix', '-', ''), ' ', '')) = substr(:number, 10))
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential IN ('dea', 'license') AND number_key = :number)
     OR a.account_id IN (SELECT account_id FROM held_credentials WHERE credential = 'csp' AND match_key = :csp)
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))

@@ -2,7 +2,8 @@
 -- Accounts and open registrations that may have an NPI or DEA number. The caller compares the suffixes.
 SELECT r.registration_id, coalesce(a.no, 0) AS account_no, coalesce(a.state, 'pending') AS state,
     coalesce(a.email, r.email) AS email, coalesce(a.first_name, r.first_name) AS first_name,
-    coalesce(a.last_name, r.last_name) AS last_name, r.applicant, r.numbers_confirmed_by, held.number_key AS held_dea,
+    coalesce(a.last_name, r.last_name) AS last_name, r.email AS approved_email, r.applicant, r.numbers_confirmed_by,
+    held.number_key AS held_dea,
     (SELECT number_key FROM further_dea_numbers WHERE is_removed = 0 AND account_id = r.registration_id AND number_key = :number) AS further_dea
 FROM registrations AS r
 LEFT JOIN accounts AS a ON a.account_id = r.registration_id
@@ -17,7 +18,7 @@ ORDER BY r.no
 
 -- name: licensed
 -- The accounts with this number of a state license or CSP registration.
-SELECT r.registration_id, a.no AS account_no, a.state, a.email, a.first_name, a.last_name, r.applicant, r.numbers_confirmed_by
+SELECT r.registration_id, a.no AS account_no, a.state, a.email, a.first_name, a.last_name, r.email AS approved_email, r.applicant, r.numbers_confirmed_by
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
 WHERE a.account_id IN (SELECT account_id FROM held_credentials WHERE credential = 'license' AND number_key = :number
     UNION SELECT account_id FROM held_credentials WHERE credential = 'csp' AND match_key = :csp)

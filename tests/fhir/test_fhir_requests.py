@@ -154,6 +154,8 @@ async def test_rule_94_identifiers_must_name_one_person(ehr):
     for other in (oak, {"system": DEA, "value": "AH4444446 R12"}, {"system": ACCOUNT, "value": pat.id},
                   {"system": NPI, "value": "1555555550"}):  # fmt: skip
         assert "different people" in await asked(npi, other)
+    for ended in ({"use": "old"}, {"period": {"end": "2022-06-30"}}):  # Only a suffix passes to somebody else.
+        assert await asked(npi | ended, {"system": DEA, "value": "AH4444446-R12", **ended}) == ehr.doctor.id
     await store.write(lambda tx: credentials.set_number(tx, ehr.doctor.id, "dea", "AS1234563"))
     assert "not have an active account" in await asked({"system": DEA, "value": form["dea_number"]})
     await open_account(store, "EVE", npi=form["npi"])

@@ -6,7 +6,13 @@ import pytest
 
 from handlers.accounts.numbers import add_dea_number
 from handlers.outcomes import DONE
-from messages.account import AccountChangeWithdrawn, AccountCorrected, AccountDeactivated, AccountDeaNumberRequested
+from messages.account import (
+    AccountChangeWithdrawn,
+    AccountCorrected,
+    AccountDeactivated,
+    AccountDeaNumberRequested,
+    AccountProfileChanged,
+)
 from messages.credential import CredentialChanged
 from store.accounts import change_requests, numbers
 from store.registration import registrations
@@ -72,6 +78,16 @@ async def test_a_closed_account_is_no_way_around_the_second_administrator(office
     assert await approve(office, "doc", change_id, **SECOND) == DONE
     (holder,) = await office.store.read(lambda tx: numbers.find_holders(tx, NEW["npi"]))
     assert holder.state == "deactivated"
+
+
+async def test_a_new_last_name_does_not_reopen_the_question_of_a_closed_accounts_numbers(office):
+    await office.send(AccountDeactivated(account_id="doc", ground="other", **BY))
+    await open_account(office.store, "again", last_name="Sample doc", npi=OLD["npi"])
+    born = """replace(applicant, '"first_name"', '"date_of_birth":"1980-01-31","first_name"')"""
+    assert len(await office.store.read(lambda tx: numbers.find_competing_accounts(tx, OLD["npi"]))) == 2
+    await change(office.store, f"UPDATE registrations SET applicant = {born} WHERE registration_id IN ('doc', 'again')")
+    await office.send(AccountProfileChanged(account_id="again", last_name="Okafor"))
+    assert await office.store.read(lambda tx: numbers.find_competing_accounts(tx, OLD["npi"])) == []
 
 
 async def test_a_name_changes_at_once_and_the_user_cannot_stop_a_correction(office):

@@ -43,9 +43,11 @@ async def seen(office, account_id):
 async def test_people_are_found_by_name_address_or_number_in_any_state(office):
     await done(office, AccountProfileChanged(account_id="KIM", last_name="Okafor"))
     await done(office, AccountDeactivated(account_id="BO", ground="on_request", **STAFF))
+    await open_account(office.store, "RAE", institution="AH4444446", suffix="X12")
     expected = {
+        "AH4444446-X12": ["RAE"], "ah4444446x12": ["RAE"], "AH4444446-X13": [],
         "alvarez": ["ADA"], "MÜLLER": ["ADA"], "Muller, Sam": ["ADA"], "o'brien": ["BO"], "Bo@Example.org": ["BO"],
-        "as-1234563": ["ADA"], "1234567893": ["ADA"], "okafor": ["KIM"], "miller": ["KIM"], "sam": ["KIM", "BO", "ADA"],
+        "as-1234563": ["ADA"], "1234567893": ["ADA"], "okafor": ["KIM"], "miller": ["KIM"], "sam": ["RAE", "KIM", "BO", "ADA"],
         "sam nobody": [], "%": [], "*": [], "a.a": [], "[a-z": [], "(ß": [], "李": [], "x" * 200: [],
     }  # fmt: skip
     assert {search: await found(office, search=search) for search in expected} == expected
