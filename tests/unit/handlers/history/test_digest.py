@@ -12,6 +12,7 @@ from handlers.digest import DigestContext
 from handlers.history.digest import duplicates_found, mixes_reported, requests_waiting, unusual_use
 from handlers.patients.keys import Person, patient_key
 from handlers.program.roles import load_roles
+from messages.account import AccountProfileChanged
 from messages.dispenser import DispenserRegistered
 from messages.history import HistoryPatientAudited
 from messages.patient import PatientMerged, PatientProposalsListed
@@ -165,6 +166,35 @@ async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: H
                 await office.ask(user, "Robin", "Example", "1980-01-31")
         office.now += timedelta(minutes=11)
     assert await rows(office) == ("DR1: no treatment (20 searches)",)
+
+
+@pytest.mark.parametrize(
+    ("role", "numbers", "workplace", "is_listed"),
+    [
+        ("Pharmacist", {"ncpdp": "0700004"}, "Elm Street Pharmacy", True),
+        ("Pharmacist", {"ncpdp": "0700004"}, "Oak Pharmacy", False),
+        ("Pharmacist", {"npi": "1234567893"}, None, False),
+        (PRESCRIBER, {"npi": "1234567893"}, None, True),
+    ],
+)
+async def test_rule_115_only_users_whom_a_fill_can_name_are_checked(
+    bench, monkeypatch, role, numbers, workplace, is_listed
+):
+    monkeypatch.setattr("handlers.history.auditing.treating._UNTREATED_LOOKS_MIN", 1)
+    monkeypatch.setattr("handlers.history.auditing.treating._TIMES_USUAL", 1)
+    office = SearchOffice(bench.store)
+    await open_account(bench.store, "RX", role, **numbers)
+    contact = {"submitters": ("portal",), "contact_email": "elm@example.org"}
+    await office.send(
+        DispenserRegistered(
+            dea="AB1234563", ncpdp="0700004", name="ELM STREET PHARMACY", dispenser_kind="pharmacy", **contact
+        )
+    )
+    await office.send(AccountProfileChanged(account_id="RX", facility=workplace, job="Staff"))
+    await office.fills("Robin", "Example", "1980-01-31", filled_on=office.now.date() - timedelta(days=200))
+    await office.read_all()
+    await office.ask("RX", "Robin", "Example", "1980-01-31")
+    assert bool(await rows(office)) == is_listed
 
 
 async def test_rule_11_only_another_untreated_patient_brings_a_finished_task_back(bench, monkeypatch):
