@@ -10,7 +10,7 @@ A match says whose number it is, and not whether its records are protected. That
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
 from store.contract import Transaction
@@ -66,6 +66,28 @@ async def list_record_numbers(tx: Transaction, dispenser: Dispenser) -> list[str
     entries = await load_entries(tx, sites) if sites else {}
     unregistered = [number for number, entry in entries.items() if entry.dispenser == dispenser.dispenser]
     return [*dispenser.numbers, *sorted(unregistered)]
+
+
+async def load_unregistered_numbers(tx: Transaction, keys: Collection[str]) -> dict[str, list[str]]:
+    """Return the unregistered numbers of these pharmacies by their keys, even if no record under them is active."""
+    rows = await tx.rows("pharmacy_numbers.reported", dispensers=json.dumps(sorted(keys))) if keys else ()
+    matches = await find_pharmacies(tx, {row["number"] for row in rows}) if rows else {}
+    numbers: dict[str, list[str]] = {}
+    for number, match in sorted(matches.items()):
+        if match.kind == "unregistered" and match.dispenser.dispenser in keys:
+            numbers.setdefault(match.dispenser.dispenser, []).append(number)
+    return numbers
+
+
+async def load_all_aliases(tx: Transaction, numbers: Collection[str]) -> dict[str, Sequence[str]]:
+    """Return the other numbers, of any kind, of these numbers' pharmacies. One that was never used may be left out."""
+    aliases = dict(await number_holders.load_aliases(tx, numbers))
+    entries = await load_entries(tx, numbers)
+    unregistered = await load_unregistered_numbers(tx, {entry.dispenser for entry in entries.values()})
+    for number, entry in entries.items():
+        if entry.dispenser in unregistered:
+            aliases[number] = [alias for alias in (*entry.numbers, *unregistered[entry.dispenser]) if alias != number]
+    return aliases
 
 
 def map_to_registered_numbers(numbers: Collection[str], entries: Mapping[str, Dispenser]) -> dict[str, str]:

@@ -7,3 +7,7 @@ UNION ALL
 SELECT s.number, d.dispenser, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp), 2
 FROM other_sites AS s CROSS JOIN dispensers AS d WHERE s.number {in texts :numbers} AND d.dispenser = s.dispenser
 ORDER BY 1, 4, 2
+
+-- name: reported
+-- The numbers that came with these entries' NPI or NCPDP numbers, although the entries lack them.
+SELECT dispenser, number FROM other_sites WHERE dispenser {in texts :dispensers}

@@ -15,7 +15,7 @@ from handlers.registry import handles
 from messages.asap.validation_errors import show_number_or_describe
 from messages.dispensation import DispensationFileUploaded
 from messages.message import normalize_address
-from store.dispensing import dispensers, submissions
+from store.dispensing import dispensers, pharmacy_numbers, submissions
 from store.dispensing.dispensers import Dispenser
 
 _NUMBER_FIELDS = ("PHA01", "PHA02", "PHA03")  # The ASAP fields of the NPI, NCPDP and DEA numbers.
@@ -46,6 +46,8 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
                 )
     numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
     numbers |= await find_voided_pharmacies(context, submission, contact)
+    if other_numbers := numbers.difference(own_pharmacies):
+        numbers -= await _select_unregistered(context, submission, other_numbers, own_pharmacies)
     refuse_other_pharmacies(numbers, own_pharmacies, "content")
     if message.is_from_form:
         # The portal generated this file from a web form, so it must take effect completely or not at all.
@@ -53,6 +55,22 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     return await store_submission(
         context, submission, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
     )
+
+
+async def _select_unregistered(
+    context: AnyContext, submission: ParsedSubmission, numbers: Collection[str], own: Mapping[str, Dispenser]
+) -> set[str]:
+    """Return the numbers under which the contact's pharmacies have reported before, although the registry lacks them."""
+    entries = await pharmacy_numbers.load_entries(context.tx, numbers)
+    selected = {number for number, entry in entries.items() if entry.numbers[0] in own}
+    for pharmacy in submission.pharmacies:
+        # The next number then decides for whom the records are stored, so it must name the same pharmacy.
+        if (
+            pharmacy.dispenser in selected
+            and (pharmacy.npi or pharmacy.ncpdp) not in entries[pharmacy.dispenser].numbers
+        ):
+            selected.remove(pharmacy.dispenser)
+    return selected
 
 
 async def load_own_pharmacies(context: AnyContext, contact: str) -> Mapping[str, Dispenser]:

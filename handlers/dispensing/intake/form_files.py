@@ -93,7 +93,7 @@ async def _report_conflicts(
 ) -> None:
     """Fail the file for each record that cannot do what its status says."""
     # A record may belong under one of its pharmacy's former numbers.
-    relocated = await resolve_former_numbers(tx, submission.runs, registrations)
+    relocated = await resolve_former_numbers(tx, submission.runs, registrations, is_from_form=True)
     targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
     keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
     last_versions = await dispensations.lock_last_versions(tx, keys)

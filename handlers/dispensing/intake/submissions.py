@@ -45,7 +45,7 @@ from handlers.dispensing.intake.submitted_days import update_deadlines
 from handlers.dispensing.registry.treatment_programs import protect_records
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
-from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
+from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
 from store.dispensing import registrants, submissions, unauthorized_submissions, unprojected_patients
 from store.dispensing.dispensations import Counts
 from store.dispensing.order import MessageStamp
@@ -153,7 +153,10 @@ async def _store_records(attempt: SubmissionAttempt) -> _Result:
     """Store the records that have passed the checks. That can add warnings to the status report, as for a duplicate."""
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
     # If a pharmacy has changed its DEA number, a revision or void gets the former number, under which its record is stored.
-    renumbered_runs = await resolve_former_numbers(context.tx, checked.runs, attempt.registrations)
+    is_from_form = isinstance(context.message, DispensationFileUploaded) and bool(context.message.is_from_form)
+    renumbered_runs = await resolve_former_numbers(
+        context.tx, checked.runs, attempt.registrations, is_from_form=is_from_form
+    )
     checked.relocate(renumbered_runs)  # They replace the runs as they were sent.
 
     counts = attempt.start_counts()  # ``store_records`` adds to them.

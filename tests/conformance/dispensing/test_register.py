@@ -120,7 +120,7 @@ async def test_the_lists_page_by_name_and_count_errors_in_a_pharmacys_own_number
     office = SearchOffice(store)
     await register(office, name="Zoë's Drugs")
     await register(office, **OTHER, name="ash Animal Clinic", dispenser_kind="veterinarian")
-    for number, wrong in (("1", {"PHA01": "12"}), ("2", {})):
+    for number, wrong in (("1", {"PHA03": "12"}), ("2", {})):
         await office.send(
             DispensationFileSubmitted(body=file(number, dispensing(number, DSP09="x"), **wrong)), sender="gateway"
         )
