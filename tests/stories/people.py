@@ -23,6 +23,7 @@ from tests.stories.system import RunningSystem
 
 ADMINISTRATOR = "administrators@example.org"
 DOCUMENTS = ("identity_form", "photo_id")
+HOSPITAL = {"institution_dea_number": "AH1112224", "institution_dea_suffix": "R12"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -36,6 +37,7 @@ class Person:
     npi: str = "1234567893"
     agency: str = "State Police Example Troop"
     password: str = "Springtime-2026!"
+    optional_fields: tuple[str, ...] = ()
 
     @property
     def email(self) -> str:
@@ -43,13 +45,13 @@ class Person:
 
     @property
     def form(self) -> Applicant:
-        """Return the form with what the role asks for, and no more (rule 3)."""
+        """Return the form with what the role asks for, and the optional fields (rule 3)."""
         whole: dict[str, Any] = {
             "date_of_birth": date(1980, 1, 31), "phone": "555-0100", "employer_name": "Example Clinic",
             "employer_address": "1 Example Street, Hartford, CT", "agency_name": self.agency, "badge_number": "4711",
             "csp_number": f"CSP.{self.name}", "dea_number": self.dea, "npi": self.npi, "license_number": f"L.{self.name}",
-        }  # fmt: skip
-        asked = standard_roles().named(self.role).fields
+        } | HOSPITAL  # fmt: skip
+        asked = standard_roles().named(self.role).fields + self.optional_fields
         return Applicant(
             first_name=self.name, last_name=self.last_name, **{name: whole[name] for name in asked if name in whole}
         )
