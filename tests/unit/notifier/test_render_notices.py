@@ -411,6 +411,12 @@ def test_a_sender_with_letters_beyond_ascii_is_encoded(sender: Sender) -> None:
     assert parsed(mail)["From"].addresses[0].display_name == 'Prüfstelle "Süd", Example'
 
 
+@pytest.mark.parametrize("name", ["failed", "error_reminder", "overdue_list", "overdue", "status_report"])
+def test_the_upload_page_is_not_the_only_way_to_submit(renderer: Renderer, name: str) -> None:
+    message = parsed(renderer.preview(f"submission.{name}"))
+    assert all("usual submission method" in " ".join(part(message, subtype).split()) for subtype in ("plain", "html"))
+
+
 def test_a_pending_change_of_an_account_with_a_random_id_has_a_visible_link(renderer: Renderer) -> None:
     account_id = "0123456789abcdef" * 2
     section = {"title": "Changes", "to_do": "Decide.", "page": "admin_change", "ids": [[account_id, ""]]}

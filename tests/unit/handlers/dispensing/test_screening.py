@@ -224,7 +224,8 @@ OTHER = {"dea": "AS1234563", "npi": "1245319599", "ncpdp": "0700016", "name": "O
         ({}, {"PHA03": ""}, False),
         ({}, {"PHA03": "", "PHA01": ""}, False),
         ({}, {"PHA01": "1245319599"}, True),
-        ({"npi": None}, {"PHA01": "1245319599"}, True),
+        ({"npi": None}, {"PHA01": "1245319599"}, False),  # The two are sites of one organization.
+        ({"ncpdp": None}, {"PHA02": "0700016"}, True),
         ({}, {"PHA02": "0700016"}, True),
         ({}, {"PHA03": "BB1234563"}, True),
         ({}, {"PHA03": "", "PHA02": "0700016"}, True),
