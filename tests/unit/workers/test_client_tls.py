@@ -70,6 +70,7 @@ async def directory(place):
 async def test_a_client_trusts_what_psql_trusts_and_names_the_cause(client, folder, monkeypatch):
     context, handshakes = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), asyncio.Queue()
     context.load_cert_chain(folder / "server.crt", folder / "server.key")
+    context.set_alpn_protocols(["postgresql"])
     monkeypatch.setenv("no_proxy", "*")
 
     async def hang_up(reader, writer):
@@ -78,7 +79,7 @@ async def test_a_client_trusts_what_psql_trusts_and_names_the_cause(client, fold
                 await reader.readexactly(8)
                 writer.write(b"S")
                 await writer.start_tls(context)
-            handshakes.put_nowait(True)
+            handshakes.put_nowait(writer.get_extra_info("ssl_object").selected_alpn_protocol())
         writer.close()
 
     async def said(host):
@@ -91,7 +92,7 @@ async def test_a_client_trusts_what_psql_trusts_and_names_the_cause(client, fold
         assert "unable to get local issuer" in await said("localhost")
         monkeypatch.setenv("SSL_CERT_FILE", str(folder / "root.crt"))
         assert "certificate" not in await said("localhost")
-        assert await asyncio.wait_for(handshakes.get(), 30)
+        assert await asyncio.wait_for(handshakes.get(), 30) == ("postgresql" if client is postgres else None)
         assert "IP address mismatch" in await said("127.0.0.1")
 
 
