@@ -15,7 +15,7 @@ from messages.dispensation import (
     DispensationListRequested,
     DispensationZeroReported,
 )
-from messages.dispenser import DispenserChanged, DispenserRegistered
+from messages.dispenser import DispenserChanged, DispenserRegistered, DispenserSenderDecided
 from tests.helpers.asap_writer import write_transaction, write_void, write_zero_report
 from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
@@ -72,6 +72,34 @@ async def test_each_contact_reads_her_part_of_a_shared_file(office):
         assert await listed(office, name, "nobody@example.org") == ()
     office.now += timedelta(days=7)
     assert [one.dispenser for one in await listed(office, "missing_days", BEN)] == ["AS1234563"]
+
+
+@pytest.mark.parametrize(("queries_max", "first_page"), [(100, ["ANN", "BOTH", ""]), (1, [])])
+async def test_a_contact_sees_nothing_of_the_senders_former_customer(office, monkeypatch, queries_max, first_page):
+    async def send(body):
+        await office.send(DispensationFileSubmitted(body=body), sender="switch")
+
+    monkeypatch.setattr("handlers.lists.reading._QUERIES_PER_PAGE_MAX", queries_max)
+    await send(b"unreadable")
+    both = [(PHARMACY, [dispensing("1", **NO_SUPPLY)]), (BENS, [dispensing("2", **NO_SUPPLY)])]
+    await send(write_transaction("4.2B", "BOTH", CREATED, both))
+    await send(
+        file("ANN", dispensing("3", **NO_SUPPLY), PHA01="", PHA02="", PHA03="FE1234563")
+    )  # Nobody has this number.
+    await send(file("CUT", dispensing("4"), **BENS)[:-30])
+    await send(file("BEN", dispensing("5", **NO_SUPPLY), **BENS))
+    await office.send(DispenserSenderDecided(dispenser="AS1234563", sender="switch", is_allowed=False))
+    for number in range(2):
+        await send(file(f"LATE{number}", dispensing("6"), **BENS))
+
+    page = await read(office, "submissions", address=ANN, limit=3)
+    assert [submission.transaction for submission in page.items] == first_page
+    assert bool(page.next) == (not first_page)
+    if page.next:
+        page = await read(office, "submissions", address=ANN, after=page.next)
+    errors = await listed(office, "open_errors", ANN)
+    assert {error.prescription_number for error in errors} - {""} == {"1", "3"}
+    assert (len(page.items), "AS1234563" in f"{page.items}{errors}") == (3, False)
 
 
 async def test_an_error_in_the_pharmacys_own_numbers_is_listed_and_explained(office):
