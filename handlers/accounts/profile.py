@@ -106,4 +106,7 @@ async def _keep_if_delisted(context: Context, account: Account) -> bool:
     if not account.is_open:  # A closed account's address may be another account's now.
         return False
     listed_roles = context.programme.roles.needing_agency_list()
-    return await agencies.keep_account_open(context.tx, account.email, context.today, listed_roles=listed_roles)
+    calendar = agencies.Calendar(context.policy.first_day, context.today)
+    return await agencies.keep_account_open(
+        context.tx, account.email, context.today, listed_roles=listed_roles, calendar=calendar
+    )

@@ -106,9 +106,12 @@ async def _declare_eligibility(context: HandlerContext[AccountEligibilityKept]) 
         yield Decision.precondition(Subject(_PROFILE, context.message.account_id, name))
     account = await accounts.get(context.tx, context.message.account_id)
     listed_roles = context.programme.roles.needing_agency_list()
+    calendar = agencies.Calendar(context.policy.first_day, context.today)
     if account is None:
         return
-    if agency := await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles):
+    if agency := await agencies.find_dropping_agency(
+        context.tx, account.email, listed_roles=listed_roles, calendar=calendar
+    ):
         yield Decision.precondition(Subject("any agency roster", agencies.normalise_agency(agency)))
 
 

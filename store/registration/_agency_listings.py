@@ -43,6 +43,7 @@ class AgencyUser:
 
     account_id: str
     name: str
+    agency_name: str
     agency_key: str
     needs_listing: bool
     is_active: bool

@@ -115,6 +115,37 @@ async def test_an_officer_whose_agency_is_spelled_differently_is_followed_by_add
     assert await tasks(bench) == ["JO"]
 
 
+@pytest.mark.parametrize(("agency", "omitted"), [("Example Police Dept.", ["JO"]), ("Other PD", [])])
+async def test_a_listed_colleague_shows_which_roster_omits_an_officer_unless_she_has_moved(bench, agency, omitted):
+    for name in ("JO", "MAX"):
+        await import_user(bench, name, agency=agency)
+    await import_user(bench, "KIM", agency="Example Fire Marshal")
+    await send_roster(bench, "max")
+    assert await tasks(bench) == omitted
+    if omitted:
+        await keep(bench)
+        await send_roster(bench, "max")
+        assert await tasks(bench) == []
+
+
+@pytest.mark.parametrize(("days_to_go_live", "ending"), [(None, "kept"), (-100, "listed"), (20, "closed")])
+async def test_an_imported_officer_without_a_roster_is_a_task_after_30_days(bench, days_to_go_live, ending):
+    if days_to_go_live:
+        bench.programme = example_programme(begins_on=bench.today + timedelta(days=days_to_go_live))
+    await import_user(bench)
+    await import_user(bench, "MAX", role="Medical Marijuana Registry")
+    bench.now += timedelta(days=max(days_to_go_live or 0, 0) + 29)
+    assert await tasks(bench) == []
+    bench.now += timedelta(days=1)
+    assert await tasks(bench) == ["JO"]
+    await {"kept": keep, "closed": close, "listed": lambda bench: send_roster(bench, "jo", agency="EPD")}[ending](bench)
+    assert await tasks(bench) == []
+    if ending == "kept":  # A first roster that has the officer, and then drops her, is news.
+        await send_roster(bench, "jo")
+        await send_roster(bench)
+        assert await tasks(bench) == ["JO"]
+
+
 @pytest.mark.parametrize("listed_as", ["jo", "second", "third"])
 async def test_any_of_an_officer_s_addresses_counts_until_the_roster_drops_it(bench, listed_as):
     await import_user(bench)
