@@ -46,6 +46,22 @@ def test_a_timestamp_in_a_column_of_days(day_format, text):
     assert calendar(day_format).day(text) == "2026-01-05"
 
 
+@pytest.mark.parametrize(
+    ("day_format", "text", "day"),
+    [
+        ("%m%d%Y", "1051980", None), ("%m%d%Y", "01051980", "1980-01-05"), ("%m%d%Y", "10051980", "1980-10-05"),
+        ("%m%d%Y", "3041980", "1980-03-04"), ("%m%d%Y", "1201980", "1980-01-20"), ("%d%m%Y", "1121980", None),
+        ("%Y%m%d", "1980115", None), ("%Y%m%d", "1980304", "1980-03-04"), ("%m%d%y", "10580", None),
+    ],
+)  # fmt: skip
+def test_a_date_without_separators_is_read_only_if_it_has_one_reading(day_format, text, day):
+    if day is None:
+        with pytest.raises(ValueError, match="leading zeros"):
+            calendar(day_format).day(text)
+    else:
+        assert calendar(day_format).day(text) == day
+
+
 def test_a_moment_keeps_its_offset_and_fraction():
     assert calendar("").moment("2026-01-05 10:30:00.25-08") == "2026-01-05T18:30:00.250000+00:00"
 
