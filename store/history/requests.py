@@ -131,6 +131,17 @@ async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | No
     return await get(tx, request.request_id)
 
 
+async def set_date_of_death(tx: Transaction, request_id: str, died_on: date) -> None:
+    """Store the date of death that a medical examiner gave (rule 99)."""
+    await tx.run("history.set_date_of_death", request_id=request_id, died_on=died_on.isoformat())
+
+
+async def load_date_of_death(tx: Transaction, request_id: str) -> date | None:
+    """Return the date of death in a request. Those from before release 0.16.0 have none."""
+    row = await tx.row("history.date_of_death", request_id=request_id)
+    return date.fromisoformat(row["died_on"]) if row else None
+
+
 async def get(tx: Transaction, request_id: str) -> Request | None:
     """Return a request, or None. The request stays locked until this transaction ends."""
     row = await tx.row("history.one", request_id=request_id)

@@ -9,6 +9,12 @@ ON CONFLICT DO NOTHING
 -- name: set_other_names
 UPDATE history_requests SET other_names = :other_names WHERE request_id = :request_id
 
+-- name: set_date_of_death
+UPDATE history_requests SET died_on = :died_on WHERE request_id = :request_id
+
+-- name: date_of_death
+SELECT died_on FROM history_requests WHERE request_id = :request_id AND died_on IS NOT NULL
+
 -- name: mark_required
 UPDATE history_requests SET is_required = 1 WHERE request_id = :request_id
 

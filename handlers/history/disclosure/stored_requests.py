@@ -31,6 +31,8 @@ async def store_new_request(context: HandlerContext[Any], new: Request) -> Reque
     """Store a new request, and return it with its number."""
     stored = await requests.insert(context.tx, new, seq=context.seq)
     assert stored is not None, "the id was looked up in this transaction"
+    if new.audience == "examiner" and (died_on := getattr(context.message, "date_of_death", None)):
+        await requests.set_date_of_death(context.tx, new.request_id, died_on)
     return stored
 
 

@@ -19,6 +19,7 @@ from tests.conformance.history.identities import PASSPORT
 from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import bring, know_drugs, record
+from workers.patient_report.page import report_page
 
 ROBIN = ("Robin", "Example", "1980-01-31")
 SAM = {"last_name": "PRESCRIBER", "first_name": "SAM"}
@@ -157,6 +158,25 @@ async def test_rule_99_a_medical_examiner_gets_the_report_up_to_the_date_of_deat
     assert answer.report is not None
     assert (len(answer.report.fills), answer.report.period.to_on) == (2, died)
     assert answer.report.indicators is not None
+
+
+@pytest.mark.parametrize("first_name", ["Robin", "Robyn"], ids=["found at once", "chosen from a list"])
+async def test_rule_99_an_examiners_report_describes_the_patient_at_death(
+    office: SearchOffice, first_name: str
+) -> None:
+    """The period ends before the death, and the patient would have turned 60 since."""
+    died = office.now.date() - timedelta(days=5)
+    born_on = (died + timedelta(days=1)).replace(year=died.year - 60).isoformat()
+    await office.fills("Robin", "Example", born_on, filled_on=died - timedelta(days=10))
+    period = Period(from_on=died - timedelta(days=90), to_on=died - timedelta(days=1))
+    answer = await office.ask(
+        "EXAMINER", first_name, "Example", born_on, case_number="C-1", date_of_death=died, period=period
+    )
+    if first_name != "Robin":
+        answer = await office.choose("EXAMINER", answer, 1)
+    assert (answer.report.patient.age, answer.report.date_of_death) == (59, died)
+    page = report_page(answer.report)
+    assert ("Active at death" in page, "Still active" in page, "Active today" in page) == (True, False, False)
 
 
 async def test_rule_28_r100_administrators_see_who_looked_and_alerts_of_users(office: SearchOffice) -> None:
