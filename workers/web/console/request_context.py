@@ -103,10 +103,10 @@ class ConsoleState:
     """The last dry run of each cause."""
     tries: dict[str, TrialResult] = field(default_factory=dict)
     """The last trial replay of each cause."""
-    last_step_at: dict[str, datetime] = field(default_factory=dict)
-    """When each cause last had a dry run or a trial replay."""
     examined: BrokerCheck | None = None
     """The last check of RabbitMQ."""
+    last_step_at: dict[str, datetime] = field(default_factory=dict, init=False)
+    """When each cause last had a dry run or a trial replay."""
     templates: Environment = field(init=False)
     broker: BrokerCounter = field(init=False)
     charts: dict[tuple[str, str], tuple[datetime, History]] = field(default_factory=dict, init=False)

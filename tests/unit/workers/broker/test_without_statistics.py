@@ -75,14 +75,14 @@ async def test_policies_that_cannot_be_seen_are_neither_missing_nor_good(answers
 
 async def test_the_count_of_amqp_stays(answers):
     counted = [Depth("pmp.mail", 20, 1)]
-    assert await queue_depths._with_management(Management("", "pmp"), counted) == counted
+    assert await queue_depths.add_management_counts(Management("", "pmp"), counted) == tuple(counted)
 
 
 async def test_the_totals_of_the_queues_replace_the_statistics(answers):
     counts = {"messages": 25, "messages_ready": 20, "messages_unacknowledged": 3}
     answers["totals"] = [one | counts for one in answers["queues"]]
-    found = await queue_depths._with_management(Management("", "pmp"), [Depth("pmp.mail", 20, 1)])
-    assert found == [Depth("pmp.mail", 25, 1, hidden=2)]
+    found = await queue_depths.add_management_counts(Management("", "pmp"), [Depth("pmp.mail", 20, 1)])
+    assert found == (Depth("pmp.mail", 25, 1, hidden=2),)
     assert {one.id for one in compare(plan_topology(), await Management("", "pmp").snapshot(), 300.0)} == {
         "queue.hidden"
     }
