@@ -7,6 +7,7 @@ import pytest
 from handlers.history.sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from messages.patient import PatientMerged
+from messages.values.date_display import format_date
 from tests.clinical import products as p
 from tests.clinical.clinic import day
 from tests.clinical.reading import MME, OVERLAP
@@ -152,6 +153,18 @@ async def test_a_taper_sends_nothing_and_the_return_to_the_first_dose_is_a_rise(
     tablets_by_day = dict(zip(range(-250, 0, 31), (360, 300, 240, 180, 135, 90, 90, 360, 360), strict=True))
     emails = [await practice.fill(p.MORPHINE_ER_30, tablets, 30, on) for on, tablets in tablets_by_day.items()]
     assert emails == [{0: 1}, {}, {}, {}, {}, {}, {}, {0: 1}, {}]
+
+
+@pytest.mark.parametrize(
+    ("mme", "later_mme", "is_news"), [(45, 120, True), (45, 75, False), (120, 150, False), (120, 180, True)]
+)
+async def test_the_report_mentions_the_coming_dose_of_an_alert(practice, mme, later_mme, is_news):
+    await practice.register(0)
+    await practice.fill(p.MORPHINE_ER_30, mme, 30, -24)
+    assert bool(await practice.fill(p.MORPHINE_ER_30, later_mme, 30, 0)) == is_news
+    summary = " ".join(report_summary(await practice.read_report()).split())
+    assert (f"to {later_mme} MME on {format_date(day(6))}" in summary) == is_news
+    assert ("Dose increase" in summary, "Missing data" in summary) == (is_news, False)
 
 
 async def test_each_rise_after_a_taper_is_emailed(practice):
