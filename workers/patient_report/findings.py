@@ -30,7 +30,9 @@ class Finding:
 
     @property
     def prescribers(self) -> int:
-        """Return how many people prescribed these fills."""
+        """Return how many prescribers these fills have. An indicator counts the people under one number once."""
+        if self.indicator.rule == "prescribers_and_dispensers":
+            return int(self.indicator.value)
         return len({row.prescriber.no for row in self.causes})
 
     @property

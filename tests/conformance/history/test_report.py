@@ -13,6 +13,7 @@ from store.dispensing import drugs
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from tests.conformance.history.built_reports import of, projected, report
+from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, OPIOID, UNKNOWN, bring, drug, know_drugs
 
 BEN = {"dea": "BR1234563", "last_name": "REED", "first_name": "BEN", "phone": "8605550107"}
@@ -58,6 +59,25 @@ async def test_rule_88_a_report_answers_what_a_doctor_asks(store: Store) -> None
     assert (summary.active_mme, summary.mme_is_complete, summary.overlap_days, summary.fills) == (30, True, 6, 2)
     assert found.patient is not None
     assert (found.patient.age, found.patient.street, found.patient.town) == (46, "1 EXAMPLE ST", "HARTFORD")
+
+
+@pytest.mark.parametrize(
+    ("newest", "names"),
+    [
+        ({"last_name": "BIRCH", "first_name": "LEE", "npi": "1970000216"}, ["LEE BIRCH", "BEN REED"]),
+        ({"last_name": "BIRCH", "first_name": "LEE", "npi": None}, ["LEE BIRCH", "BEN REED"]),
+        ({"last_name": "READ"}, ["BEN READ", "BEN READ"]),
+        ({"first_name": "B"}, ["B REED", "B REED"]),
+    ],
+)
+async def test_rule_88_each_fill_shows_the_prescriber_whom_the_pharmacy_named(store, newest, names):
+    ben = BEN | {"npi": "1234567893"}
+    await open_account(store, "BEN", dea=BEN["dea"])
+    await know_drugs(store)
+    await bring(store, of(1, "701", prescriber=ben), of(10, "702", prescriber=ben | newest))
+    found = await report(store)
+    assert [found.prescribers[fill.prescriber - 1].name for fill in found.fills] == names
+    assert found.summary.prescribers == 1
 
 
 async def test_rule_90_a_fill_stored_a_second_ago_is_in_the_report(store: Store) -> None:
