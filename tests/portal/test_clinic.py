@@ -147,6 +147,22 @@ async def test_an_alert_is_posted_and_withdrawn_and_a_mix_reported(portal, docto
     assert "Withdrawn" in (await browser.press("Withdraw alert")).text
 
 
+async def test_a_concern_about_combined_records_asks_which_one_is_meant(portal, doctor):
+    await fills(portal, doctor, "Marie", "Quillfeather", product_id=OPIOID)
+    await portal.catch_up()
+    browser = await searched(portal, doctor, asking("Mari", "Quillfeather"))
+    click = browser.filled("View report", {"Patient": "Maria"})
+    click["data"]["persons"] = ["1", "2"]
+    await browser.send(click)
+    path = (await browser.follow("Report a concern about a patient")).path
+    concern = {"Concern": "Misuse", "What did": "Lost twice."}
+    assert (await browser.press("Submit concern", concern)).error_at("Record that")
+    for count, name in enumerate(("Marie Quillfeather", "Maria Quillfeather"), start=1):
+        await browser.open(path)
+        await browser.press("Submit concern", concern | {"Record that": name})
+        assert (name in browser.text, browser.text.count("Quillfeather")) == (True, count)
+
+
 async def test_a_prescriber_lists_own_fills_and_reads_earlier_requests_in_pages(portal, doctor):
     browser = await portal.browser(doctor)
     await browser.open("/activity")

@@ -2,16 +2,20 @@
 
 from __future__ import annotations
 
+import json
 from collections.abc import Mapping, Sequence
+from operator import itemgetter
 from typing import Final
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.patients.keys import extract_keys
+from handlers.patients.names import repair_encoding
 from handlers.patients.views import record_message_view
 from messages.history import Animal, Criteria, HistoryRequestsListed, Period
-from messages.history_report import ListedRequest
+from messages.history_report import ListedPerson, ListedRequest
 from store.accounts import accounts
-from store.contract import Transaction
-from store.history import approvals, query_origins
+from store.contract import Row, Transaction
+from store.history import approvals, fills, query_origins
 from store.history.requests import Request
 from store.registration import agencies
 from store.reviews import reviews
@@ -101,6 +105,28 @@ async def _describe_request(
         operator=operator,
         is_case_closed=is_case_closed or None,
         delisted_by=delisted_by,
+    )
+
+
+async def name_report_patients(tx: Transaction, request: Request) -> tuple[ListedPerson, ...]:
+    """Return the patients of a request's report, each as the search results listed them, or else as a fill names them."""
+    listed_json_by_id = dict(json.loads(request.persons))
+    persons = []
+    for number, patient_id in enumerate(request.patient_ids, start=1):
+        if listed_json := listed_json_by_id.get(patient_id):
+            persons.append(ListedPerson.model_validate_json(listed_json).model_copy(update={"no": number}))
+        elif rows := await fills.load_newest_by_variant(tx, extract_keys([patient_id])):
+            persons.append(_read_person(max(rows, key=itemgetter("filled_on")), number))
+    return tuple(persons)
+
+
+def _read_person(row: Row, number: int) -> ListedPerson:
+    return ListedPerson(
+        no=number,
+        last_name=repair_encoding(row["patient_last_name"]),
+        first_name=repair_encoding(row["patient_first_name"]),
+        date_of_birth=row["patient_born_on"],
+        gender=row["patient_gender"] or "U",
     )
 
 

@@ -25,7 +25,12 @@ from handlers.history.disclosure.split_histories import check_approval
 from handlers.history.disclosure.stored_requests import record_foreign_request
 from handlers.history.searches._advice import extract_warning
 from handlers.history.searches._candidates import persons_to_choose
-from handlers.history.searches._listed_requests import awaits_approval, is_own_request, show_requests
+from handlers.history.searches._listed_requests import (
+    awaits_approval,
+    is_own_request,
+    name_report_patients,
+    show_requests,
+)
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
@@ -171,14 +176,16 @@ async def _add_results(
     is_requester = context.message.requester == request.requester_id
     candidates = persons_to_choose(context, request) if is_requester else ()
     other_names = json.loads(request.other_names or "[]") if candidates else []
+    # A user who treats the patient needs these IDs to post an alert about them.
+    patient_ids = request.patient_ids if request.audience == "treating" and description.patient else ()
     results = {
         "persons": candidates,
         "other_names": tuple(map(OtherName.model_validate, other_names)) or None,
         "report_ids": tuple(dict.fromkeys(report_ids)),
         # The text of the last reply is repeated only if it says more than the outcome does.
         "advice": extract_warning(replies[-1].get("text")) if replies else None,
-        # A user who treats the patient needs these IDs to post an alert about them.
-        "patient_ids": request.patient_ids if request.audience == "treating" and description.patient else (),
+        "patient_ids": patient_ids,
+        "patients": await name_report_patients(context.tx, request) if patient_ids else None,
         "is_for_animals": await _is_limited_to_animals(context, role, request) or None,
     }
     return description.model_copy(update=results)

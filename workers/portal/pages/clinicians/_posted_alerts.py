@@ -7,10 +7,12 @@ from typing import Final, NamedTuple
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.history_report import ListedRequest
 from messages.list import PostedAlert
 from messages.lists.accounts import ListedAccount
 from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
-from workers.patient_report.wording import readable
+from messages.values.date_display import format_date
+from workers.patient_report.wording import patient_name, readable, sex
 from workers.portal.fields import Choice, Text
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.history_replies import build_back_link
@@ -43,8 +45,11 @@ async def post_alert(context: RequestContext) -> Response:
         "misuse": "The patient is not taking a drug as prescribed.",
         "diversion": "A drug is being given or sold to other people.",
     }
+    records = _name_records(request)
+    record_choice = Choice("record", "Record that your concern is about", options=records, is_sent=False)
     form = Form(
         context,
+        *([record_choice] if len(records) > 1 else []),
         Choice("concern", "Concern", options=_CONCERNS, hints=hints),
         Text("text", "What did you observe?", rows=6),
         button="Submit concern",
@@ -53,7 +58,8 @@ async def post_alert(context: RequestContext) -> Response:
             "told_apart": "This patient's records have changed. Please run a new search, and then report your concern."
         },
     )
-    if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": request.patient_ids[0]}):
+    patient_id = request.patient_ids[int(form.values.get("record") or 1) - 1]
+    if await form.send(PatientAlertPosted, alert_id=context.new_id(), patient={"patient_id": patient_id}):
         return context.redirect(
             "/alerts/posted", "Your concern has been saved as a patient alert and is visible to program administrators."
         )
@@ -61,9 +67,21 @@ async def post_alert(context: RequestContext) -> Response:
         "reviews/post.html",
         "Report a concern about a patient",
         form=form,
-        asked=describe_search_subject(request),
+        asked=records["1"] if len(records) == 1 else "the patient whom you select below",
         back=await build_back_link(context, request.request_id),
     )
+
+
+def _name_records(request: ListedRequest) -> dict[str, str]:
+    """Return a description of each record in a report, by its position in ``patient_ids``, counted from 1."""
+    positions = range(1, len(request.patient_ids or ()) + 1)
+    names = {str(position): describe_search_subject(request) for position in positions}
+    for person in request.patients or ():
+        if request.animal and person.animal_name is None:  # The record has only the owner's name.
+            continue
+        details = ", ".join(filter(None, (sex(person.gender), readable(person.town))))
+        names[str(person.no)] = f"{patient_name(person)}, born {format_date(person.date_of_birth)} ({details})"
+    return names
 
 
 @page("/alerts/posted", "search", "administer")
