@@ -293,6 +293,9 @@ class Cast:
             delegate.links = {supervisor: Link("none") for supervisor in (self.ada, self.ben)}
         self.imported = [self.ada, self.ben, self.dana, self.fay, self.gus, self.ivan, self.jo]
         self.roster = LatestRoster(None)
+        self.imported_on: date | None = None
+        self.is_roster_overdue = False
+        """Whether the agency has had its 30 days to send the imported officers' first roster."""
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
         """The pharmacy at which each pharmacist works."""
         self.complaints: dict[str, bool] = {}
@@ -326,8 +329,13 @@ class Cast:
 
     def has_left_roster(self, account: Account) -> bool:
         """Return whether an administrator must decide about an officer whom the agency does not list."""
-        is_missing = self.roster.value is not None and not self.is_on_roster(*account.addresses)
+        is_missing = self._is_missing_from_roster(account)
         return account.work == "officer" and account.is_open and is_missing and not account.is_kept_without_roster.value
+
+    def _is_missing_from_roster(self, account: Account) -> bool:
+        if self.roster.value is None:
+            return self.is_roster_overdue and account in self.imported
+        return not self.is_on_roster(*account.addresses)
 
     def list_missing_approvals(self, account: Account) -> list[str]:
         """Return what a registration or a new role lacks from a supervisor or an agency."""
@@ -349,10 +357,12 @@ class Cast:
 
     def update(self, today: date) -> None:
         """Apply what follows from the decisions so far, and from today's date."""
+        self.imported_on = self.imported_on or today
+        self.is_roster_overdue = (today - self.imported_on).days >= 30
         for account in self.accounts:
             self._follow_move(account)
             account.update(today)
-            if self.roster.value is None or self.is_on_roster(*account.addresses):
+            if not self._is_missing_from_roster(account):
                 account.is_kept_without_roster.value = False
             elif self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
                 account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)
