@@ -15,9 +15,10 @@ from functools import partial
 
 from handlers.patients.keys import Person, patient_key
 from store.accounts import prescriber_numbers
+from store.accounts.prescriber_numbers import AccountMatch
 from store.contract import Transaction
 from store.dispensing.drugs import list_entry_numbers
-from store.reviews import catch_up, changed_drugs, treatments
+from store.reviews import catch_up, changed_drugs, reviews, treatments
 from store.reviews.catch_up import DispenserRecount, FlaggingPosition
 from store.reviews.changed_drugs import DrugRecount
 
@@ -46,13 +47,8 @@ async def _plan_flagging_step(tx: Transaction, position: FlaggingPosition, limit
 
 async def _plan_prescribers_step(tx: Transaction, position: FlaggingPosition, limit: int) -> _Write:
     """First, match the prescribers' numbers with the accounts again, because a recount needs to know whose they are."""
-    if not position.after:  # Before the pairs come the accounts, whose suffixes may add some.
-        accounts = await prescriber_numbers.list_accounts(
-            tx, after=int(position.after_npi or 0), limit=_DEA_NPI_PAIRS_PER_STEP
-        )
-        if accounts:
-            end = FlaggingPosition("prescribers", after_npi=str(max(accounts)))
-            return partial(_add_suffixes_and_advance, account_ids=list(accounts.values()), end=end)
+    if not position.after and (write := await _plan_suffixes_step(tx, int(position.after_npi or 0), limit)):
+        return write
     after = (position.after, position.after_npi)
     pairs = await prescriber_numbers.list_pairs(tx, after=after, limit=_DEA_NPI_PAIRS_PER_STEP)
     if not pairs:
@@ -60,6 +56,16 @@ async def _plan_prescribers_step(tx: Transaction, position: FlaggingPosition, li
     last_dea, last_npi = pairs[-1]
     end = FlaggingPosition("prescribers", after=last_dea, after_npi=last_npi)
     return partial(_rematch_and_advance, after=after, end=end)
+
+
+async def _plan_suffixes_step(tx: Transaction, after_no: int, limit: int) -> _Write | None:
+    """Add the pairs for the accounts' suffixes, which releases before 0.16.0 do not store. Return None when that is done."""
+    accounts = await prescriber_numbers.list_accounts(tx, after=after_no, limit=limit)
+    numbers_by_account = await reviews.load_numbers_by_account(tx, accounts.values())
+    pairs = await prescriber_numbers.find_unstored_suffixes(tx, numbers_by_account.values())
+    if not pairs and len(accounts) < limit:
+        return None
+    return partial(_store_and_advance, pairs=pairs, end=FlaggingPosition("prescribers", after_npi=str(max(accounts))))
 
 
 async def _plan_treatments_step(tx: Transaction, position: FlaggingPosition, limit: int) -> _Write:
@@ -79,8 +85,8 @@ async def _plan_records_step(tx: Transaction, position: FlaggingPosition, limit:
     return partial(_queue_and_advance, keys={record.patient_key for record in page.records}, end=end)
 
 
-async def _add_suffixes_and_advance(tx: Transaction, account_ids: list[str], end: FlaggingPosition) -> None:
-    await prescriber_numbers.add_suffixes(tx, account_ids)
+async def _store_and_advance(tx: Transaction, pairs: Iterable[AccountMatch], end: FlaggingPosition) -> None:
+    await prescriber_numbers.put_matches(tx, pairs)
     await catch_up.advance_flagging(tx, end)
 
 
