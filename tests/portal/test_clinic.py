@@ -157,10 +157,11 @@ async def test_a_concern_about_combined_records_asks_which_one_is_meant(portal, 
     path = (await browser.follow("Report a concern about a patient")).path
     concern = {"Concern": "Misuse", "What did": "Lost twice."}
     assert (await browser.press("Submit concern", concern)).error_at("Record that")
-    for count, name in enumerate(("Marie Quillfeather", "Maria Quillfeather"), start=1):
+    names = ["Marie Quillfeather", "Maria Quillfeather"]
+    for count, name in enumerate(names, start=1):
         await browser.open(path)
         await browser.press("Submit concern", concern | {"Record that": name})
-        assert (name in browser.text, browser.text.count("Quillfeather")) == (True, count)
+        assert [shown for shown in names if shown in browser.text] == names[:count]
 
 
 async def test_a_prescriber_lists_own_fills_and_reads_earlier_requests_in_pages(portal, doctor):
