@@ -86,9 +86,10 @@ async def check_reported_days(
             skipped=_select_overlapping(find_missing_periods(history, history.covered_to, policy), period),
             awaited_days=_collect_days(awaited_periods[history.dispenser], period),
         )
+        late_periods = _select_overlapping(find_overdue_periods(history, today, policy), period)
         changes = {
             **_choose_reported_dates(pharmacy, history, gaps.skipped, today, policy),
-            "overdue_days": sum(len(missing.days) for missing in gaps.overdue),
+            "overdue_days": sum(len(missing.days) for missing in late_periods),
             "missing_periods": gaps.list_unknown_periods(period) or None,
         }
         updated[number] = pharmacy.model_copy(update=changes)
