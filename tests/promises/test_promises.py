@@ -1,0 +1,44 @@
+"""In random stories, what the product has told its users stays true."""
+
+from __future__ import annotations
+
+from unittest.mock import patch
+
+import pytest
+
+from tests.promises.checks.reviews import a_completed_review_is_not_missed
+from tests.promises.play import explain, play, play_seed
+from tests.promises.steps import fills, patients, site
+from tests.promises.stories import Step, invent_story
+from tests.promises.world import open_world
+
+pytestmark = pytest.mark.long
+
+SEEDS = range(1, 41)
+
+
+@pytest.fixture
+async def world(tmp_path):
+    async with open_world(tmp_path) as opened:
+        yield opened
+
+
+async def test_no_story_breaks_a_promise(world):
+    for seed in SEEDS:
+        for kind in await play_seed(world, seed):
+            pytest.fail(f"Seed {seed} breaks {await explain(world, invent_story(seed), kind)}", pytrace=False)
+
+
+async def test_a_broken_promise_is_noticed_and_its_story_shrinks(world):
+    story = [
+        Step(patients.search, detail="zip"),
+        Step(fills.fill, no=1, drug="morphine"),
+        Step(fills.fill, no=2, patient="William"),
+        Step(site.wait, days=3),
+    ]
+    promises = [a_completed_review_is_not_missed]
+    assert not await play(world, story, promises)
+    with patch("store.reviews.reviews.insert"):  # The search is answered as usual, but no review is stored.
+        (kind,) = await play(world, story, promises)
+        _, *steps = (await explain(world, story, kind)).splitlines()
+    assert [step.strip() for step in steps] == ["search()", "fill(no=1)"]
