@@ -142,7 +142,8 @@ async def _find_dropping_agency(context: AnyContext, request: Request) -> str | 
     if account is None or not account.is_open:
         return None
     listed_roles = context.programme.roles.needing_agency_list()
-    return await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles)
+    calendar = agencies.Calendar(context.policy.first_day, context.today)
+    return await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar)
 
 
 async def _record_request_view(context: AnyContext, request: Request) -> None:
