@@ -30,7 +30,7 @@ from messages.record_layout import JSON_NAMES, VERSION
 from messages.values.amounts import normalize_amount
 from messages.values.identifiers import NDC_DIGITS
 from messages.values.patient_codes import UNKNOWN_SPECIES, sex_code, species_code
-from messages.values.typed import read_date
+from messages.values.typed import AmbiguousDate, read_date
 
 _CONTROLS_TO_SPACES: Final = dict.fromkeys((*range(32), 127), " ")
 _EMPTY_CELL_INDEX: Final = len(COLUMNS)
@@ -139,6 +139,8 @@ def _format_asap_date(read_day: Callable[[str], date], text: str) -> str:
     """Return a date as CCYYMMDD. Any other text is returned unchanged, for the record's validation to reject."""
     try:
         return read_day(text).isoformat().replace("-", "")
+    except AmbiguousDate:  # The validation could not name this cause, and would only drop an optional date.
+        raise
     except ValueError:
         return text
 

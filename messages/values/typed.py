@@ -112,6 +112,10 @@ def normalize_zip(text: str) -> str:
     return match[1] + (match[2] or "") if match else text
 
 
+class AmbiguousDate(ValueError):
+    """A text can be read as two different dates."""
+
+
 def read_date(text: str) -> date:
     """Return the date of 1980-01-31, 1/31/1980 or 19800131. A year of two digits could mean two people, so it is refused."""
     text = text.strip()

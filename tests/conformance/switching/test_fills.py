@@ -232,6 +232,11 @@ def test_joined_transactions_with_one_terminator_are_read_despite_a_closing_rema
     assert len(list(split_records(io.BytesIO(asap(fill()) * 2 + b"THANK YOU")))) == 2
 
 
+async def test_a_date_with_two_readings_rejects_its_row_even_in_an_optional_column(on_sqlite):
+    row = ROW.replace("5/1/2026,5/2/2026", "1022026,2026-05-02").replace("2/14/1980", "2141980")
+    assert await on_sqlite.imports(f"{HEADER}\n{row}", ColumnMap("%m%d%Y")) == (0, 0, [(2, "written_on")])
+
+
 async def test_a_terminator_in_a_value_keeps_only_its_record_out(on_sqlite):
     body = asap(fill("A", PAT12="1 ELM"), fill("B", PRE05="BIRCH"), fill("C", PAT12="2"))
     body = body.replace(b"1 ELM", b"1~ELM").replace(b"BIRCH", b"BIR~CH").replace(b"*2**Hart", b"*2^*3 OAK**Hart")
