@@ -69,7 +69,8 @@ class Record:
     """It is unknown after the void of a file whose record was corrected later."""
     earlier_versions: tuple[Record, ...] = ()
     was_void_sent: bool = False
-    was_correction_rejected: bool = False
+    rejected_key: Key | None = None
+    """The key of a correction that was rejected, and has not been corrected in turn."""
     file_voided_on: date | None = None
 
     @property

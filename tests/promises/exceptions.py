@@ -52,9 +52,12 @@ def _was_left_unopened(search: Search, record: Record) -> bool:
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
-    """The searched name has records of its own, or two people have the name, or an administrator has kept them apart."""
+    """The searched name has records of its own, its report has been emptied, or it is also a namesake's."""
     if search.name != record.name:
         return any(version.name == search.name for version in diary.versions)
+    is_emptied = all(diary.records[shown.no].state != "active" and shown.sex != record.sex for shown in search.shown)
+    if search.shown and is_emptied:
+        return True
     has_namesake = any(one.name == record.name and one.form.patient != record.form.patient for one in diary.versions)
     if has_namesake and search.shown and all(shown.name != record.name for shown in search.shown):
         return True
@@ -65,6 +68,14 @@ def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> boo
 def may_have_lost_its_past(records: Iterable[Record]) -> bool:
     """patient-merging.md, "When a pharmacy corrects a patient": Reviews and searches may stay with the former spelling."""
     return any(record.is_corrected for record in records)
+
+
+def may_have_left_its_review(diary: Diary, shown: Record, corrected: Record) -> bool:
+    """matching.md, "Corrected patients": A review follows a change of one detail, if the former spelling has no record left."""
+    details = zip((*shown.name, shown.sex), (*corrected.name, corrected.sex), strict=True)
+    changes = sum(before != after for before, after in details)
+    is_still_used = any((one.name, one.sex) == (shown.name, shown.sex) for one in diary.active_records)
+    return changes > 1 or (changes == 1 and is_still_used)
 
 
 def may_be_merged_otherwise(diary: Diary, record: Record) -> bool:

@@ -54,14 +54,13 @@ async def correct(
         counts = await submit(world, (NEW, new))
     old = world.diary.records[no]
     if counts["stored"] or counts["revised"]:
-        # To send the replaced version again does not correct the rejected one.
-        is_rejection_open = old.was_correction_rejected and new.values == old.values
-        world.diary.records[no] = replace(
-            new, state="active", earlier_versions=old.versions, was_correction_rejected=is_rejection_open
-        )
+        # Neither another quantity nor the version that was to be replaced corrects a rejected record.
+        ends_rejection = new.key == old.rejected_key and new.values != old.values
+        rejected_key = None if ends_rejection else old.rejected_key
+        world.diary.records[no] = replace(new, state="active", earlier_versions=old.versions, rejected_key=rejected_key)
     else:
         state = "voided" if counts["voided"] else old.state
-        world.diary.records[no] = replace(old, state=state, was_correction_rejected=True)
+        world.diary.records[no] = replace(old, state=state, rejected_key=new.key)
 
 
 def _write_correction(world: World, old: Record, changes: dict[str, Any]) -> Record:
