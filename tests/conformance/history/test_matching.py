@@ -1,16 +1,20 @@
 """One model decides on hints, namesakes, alerts and proposals, on both stores (rules 29, 82, 85, 117). All people are made up."""
 
+from datetime import timedelta
+
 import pytest
 
 from handlers.patients.alert_groups import load_alert_groups
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.model import ValueFrequencies
 from handlers.patients.name_variants import build_name_variant
+from handlers.patients.persons import load_patients
 from handlers.patients.value_frequencies import _hash, load_value_frequencies
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientProposalsListed, PatientToldApart
 from tests.conformance.history.identities import KEY, LICENSE, MARIA, STAMFORD
 from tests.helpers.databases import change
 from tests.helpers.patient_matches import ADMINISTRATOR, proposals
+from tests.helpers.records import NOW, bring, record
 
 BORN = MARIA[2]
 
@@ -38,6 +42,14 @@ async def make_common(office):
     await change(office.store, "UPDATE patient_value_counts SET patient_keys = 2000000 WHERE value = ''")
     names = f"'{_hash(('last', 'olmedo'))}', '{_hash(('first', 'maria'))}'"
     await change(office.store, f"UPDATE patient_value_counts SET patient_keys = 30000 WHERE value IN ({names})")
+
+
+async def merge_misspelling(office, **details):
+    await office.fills("Maria", "Olmeda", BORN, patient=details)
+    await proposals(office)
+    misspelled = patient_key(Person("Olmeda", "Maria", BORN, "F", ""))
+    await office.send(PatientMerged(patient_id=KEY, same_as=(misspelled,), **ADMINISTRATOR))
+    await make_common(office)
 
 
 async def test_whom_a_search_would_list_is_no_hint(office):
@@ -131,15 +143,28 @@ async def test_a_common_name_at_another_address_is_a_choice_until_an_administrat
 async def test_a_merge_holds_only_for_the_variants_that_the_administrator_saw(office, before_merge, after_merge, fills):
     await office.fills(*MARIA)
     await office.fills(*MARIA, patient=before_merge)
-    await office.fills("Maria", "Olmeda", BORN)
-    await proposals(office)
-    misspelled = patient_key(Person("Olmeda", "Maria", BORN, "F", ""))
-    await office.send(PatientMerged(patient_id=KEY, same_as=(misspelled,), **ADMINISTRATOR))
-    await make_common(office)
+    await merge_misspelling(office)
     await office.fills(*MARIA, patient=after_merge)
     answer = await office.ask("ADA", *MARIA)
     chosen = [await office.choose("ADA", await office.ask("ADA", *MARIA), person.no) for person in answer.persons]
     assert sorted(len(choice.report.fills) for choice in chosen or [answer]) == fills
+
+
+async def test_a_revision_does_not_undo_a_merge(office):
+    away = {"first_name": "MARIA", "last_name": "OLMEDO", "date_of_birth": BORN} | STAMFORD
+    await office.fills(*MARIA)
+    await bring(office.store, record(patient=away))
+    await merge_misspelling(office)
+    await bring(office.store, record(patient=away, days_supply=28, status="revise"), now=NOW + timedelta(hours=1))
+    assert len((await office.ask("ADA", *MARIA)).report.fills) == 3
+
+
+async def test_a_merged_misspelling_joins_the_namesake_whom_it_fits(office):
+    for middle_name in ("ANN", "ROSE"):
+        await office.fills(*MARIA, patient={"middle_name": middle_name})
+    await merge_misspelling(office, middle_name="ANN")
+    people = await office.store.read(lambda tx: load_patients(tx, [KEY]))
+    assert sorted((name_of(person), len(person.entries)) for person in people) == [("maria-ann", 2), ("maria-rose", 1)]
 
 
 async def test_a_new_street_in_the_same_zip_code_is_compared(office):
