@@ -276,8 +276,8 @@ async def test_each_choice_of_two_open_charts_reaches_its_own_patient_through_an
     await second.open(second.path)
     assert fill_count(await second.press("View report", {"Patient": "Sam Brookfield"})) == 1
     assert [fill_count(await first.send(form)) for _click in range(2)] == [2, 2]
-    # Two reports were opened. Each misspelled name counts too, with and without a sex, in case it is a new patient.
-    assert clinic.count("reviews") == 2 + 2 * 2
+    # Two reports were opened. Each misspelled name counts too, in one row for both sexes, in case it is a new patient.
+    assert clinic.count("reviews") == 2 + 2
 
     await first.open(choice)  # Back
     assert fill_count(await first.follow("View report")) == 2
