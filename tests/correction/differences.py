@@ -69,6 +69,12 @@ RIGHT_DIFFERENCES = (
         "The list is in the order in which the errors were opened.",
     ),
     RightDifference(
+        "row that was listed late",
+        r"emails: \[[^]]*\]\.subject",
+        "If a mistake hid a missed review until after Friday's email, its row is still new in Monday's (rule 11).",
+        values=("No new tasks today – November 10", "Daily summary – November 10"),
+    ),
+    RightDifference(
         "alert that was raised late",
         r"alerts of [^:]*: \[(?P<subject>.+) \S+\]\.is_viewed",
         "An alert is viewed if the report was opened after the notification (rule 29). If a mistake hid the risk, the "
