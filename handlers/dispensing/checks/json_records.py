@@ -13,7 +13,7 @@ from operator import itemgetter
 from types import MappingProxyType
 from typing import Any, Final, TypeVar
 
-from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, DispensingChecks
+from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, SMALL_NUMBER_MAX, DispensingChecks
 from messages.asap.fields import (
     ANIMAL,
     NO_FINDINGS,
@@ -30,7 +30,7 @@ from messages.asap.validation_errors import Finding
 from messages.asap.values import Memo, canonical_quantity, iso_date
 from messages.dispensation import Dispenser, Patient, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
-from messages.values.identifiers import normalize_ndc, prescribing_number
+from messages.values.identifiers import FIRST_YEAR, normalize_ndc, prescribing_number
 from store.dispensing.dispensations import Content
 from store.dispensing.registrants import Registrant, read_registrant
 
@@ -194,15 +194,16 @@ class RecordChecks:
             record.partial_fill,
             "active",  # state
             self._received_on,
-            record.written_on.isoformat(),
-            record.days_supply,
+            # A void, or a setting for check R12, lets impossible values through. As in a file, they are stored as unknown.
+            record.written_on.isoformat() if record.written_on.year >= FIRST_YEAR else "",
+            record.days_supply if 0 <= record.days_supply <= SMALL_NUMBER_MAX else 0,
             self.product(record),
             # This is the prescriber's DEA number, with the suffix if it is an institution's.
             prescribing_number(record.prescriber.dea or "", record.prescriber.dea_suffix or ""),
             record.prescriber.npi or "",
             patient.last_name,
             patient.first_name,
-            patient.date_of_birth.isoformat(),
+            patient.date_of_birth.isoformat() if patient.date_of_birth.year >= FIRST_YEAR else "",
             patient.gender,
             patient.zip or "",
             resolve_species(
