@@ -30,6 +30,8 @@ from store.patients.proposals import Proposal as StoredProposal
 _PAGE: Final = 20
 _NUMBER_MAX: Final = sys.maxsize
 """The databases reject a larger number as a parameter, and no proposal has one."""
+_DISPUTED_BITS: Final = 999
+"""The highest rank in the list of open matches. A report that shows a stranger's fills must not wait behind the others."""
 
 
 @handles(PatientMixReported)
@@ -64,7 +66,7 @@ async def _add_note_to_matches(context: HandlerContext[PatientMixReported], pati
     pairs = [pair for pair in await proposals.load_open_pairs(context.tx, patient_ids) if patient_ids.issuperset(pair)]
     for pair in sorted(pairs):
         # The note is no evidence, because that would count in favor of the match.
-        await proposals.propose_match(context.tx, *pair, evidence=(), now=context.now, text=note)
+        await proposals.propose_match(context.tx, *pair, evidence=(), now=context.now, text=note, bits=_DISPUTED_BITS)
     return set().union(*pairs)
 
 

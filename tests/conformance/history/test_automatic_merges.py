@@ -10,7 +10,13 @@ from handlers.outcomes import Done
 from handlers.patients.automatic_merges import apply_check, check_next_match
 from handlers.patients.keys import Person, patient_key
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
-from messages.patient import PatientMerged, PatientMergeDeclined, PatientMergeUndone, PatientToldApart
+from messages.patient import (
+    PatientMerged,
+    PatientMergeDeclined,
+    PatientMergeUndone,
+    PatientMixReported,
+    PatientToldApart,
+)
 from messages.review import ReviewCaseOpened
 from store.history import fills, requests
 from store.patients import patients, proposals
@@ -113,6 +119,20 @@ async def test_an_open_mix_up_holds_the_merge_until_it_is_closed(office):
     ((mix_up_no,),) = await rows(office.store, "SELECT no FROM patient_proposals WHERE other_id = ''")
     await office.send(PatientMergeDeclined(proposal=mix_up_no, **DECISION))
     assert await settle(office) == 1
+
+
+async def test_a_match_that_a_user_has_disputed_comes_first_and_is_not_merged(office):
+    await fill(office, "Fennelly")
+    await fill(office, "Fenelly")
+    await settle(office, is_on=False)
+    disputed = await load_match(office, "open")
+    await office.store.write(lambda tx: proposals.propose_match(tx, "a" * 32, "b" * 32, ["likely"], now=NOW, bits=90))
+    answer = await office.ask("ADA", "Nora", "Fennelly", BORN_ON, request_id="P-1")
+    assert len((await office.choose("ADA", answer, answer.report.patient.similar[0].no)).report.fills) == 2
+    await office.send(PatientMixReported(request_id="P-1", requester="ADA"))
+    ranked = await office.store.read(lambda tx: proposals.load_ranked_page(tx, "open", before=2**31, limit=9))
+    assert (ranked[0].no, len(ranked)) == (disputed.no, 2)
+    assert await settle(office) == 0
 
 
 @pytest.mark.long
