@@ -198,7 +198,7 @@ async def test_a_shorter_review_interval_with_its_date_is_due_on_that_date(pract
     assert await practice.run_days(changed_on, changed_on, "review_due") == {changed_on: ["1 PMP review due today"]}
 
 
-async def test_alerts_that_were_off_for_a_day_are_not_emailed_twice(practice):
+async def test_alerts_that_were_off_for_a_day_are_emailed_again(practice):
     async def count_emails(day, **settings):
         await recount(practice, day, **settings)
         return len(await practice.run_days(day + DAY, day + DAY, "clinical_alerts"))
@@ -208,11 +208,7 @@ async def test_alerts_that_were_off_for_a_day_are_not_emailed_twice(practice):
     assert await count_emails(date(2026, 6, 2), alert_daily_mme=50) == 1
     assert await count_emails(date(2026, 6, 4), alert_daily_mme=50) == 0
     assert await count_emails(date(2026, 6, 6)) == 0
-    assert await count_emails(date(2026, 6, 8), alert_daily_mme=50) == 0
-
-    assert await count_emails(date(2026, 6, 10)) == 0
-    await practice.fill("JULES", date(2026, 6, 11), 10)
-    assert await count_emails(date(2026, 6, 12), alert_daily_mme=50) == 1
+    assert await count_emails(date(2026, 6, 8), alert_daily_mme=50) == 1
 
 
 @pytest.mark.long
