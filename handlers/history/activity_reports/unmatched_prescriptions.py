@@ -11,6 +11,7 @@ from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles, standard_roles
 from handlers.reviews.projection import read_patient_record
+from handlers.reviews.renamed import find_possible_renames, group_renamed_patients
 from handlers.reviews.schedules import load_scheduled_fills
 from handlers.reviews.treatments import build_course
 from handlers.rights.review_duty import find_exempt_numbers
@@ -79,13 +80,20 @@ async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecor
 
 async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> set[_Prescribing]:
     """Return the missed reviews in the treatments that these fills belong to, except those of exempt prescribers."""
-    first_fill_days = earliest_days(
-        ((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills
-    )
+    groups = await group_renamed_patients(tx, await find_possible_renames(tx, {fill.patient_id for fill in fills}))
+    group_by_id = {patient_id: group for group in groups for patient_id in group}
+    first_days = [((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills]
+    # After a change of name, only the earlier name's treatment has the missed review, and it may have ended since.
+    first_days += [
+        ((patient_id, fill.record.prescriber), fill.record.written_on)
+        for fill in fills
+        for patient_id in group_by_id.get(fill.patient_id, ())
+    ]
     exempt_numbers = await find_exempt_numbers(tx, roles, {fill.record.prescriber for fill in fills})
     return {
-        _Prescribing(treatment.patient_id, treatment.prescriber, written_on)
-        for treatment in await treatments.load_by_pairs(tx, since=first_fill_days)
+        _Prescribing(patient_id, treatment.prescriber, written_on)
+        for treatment in await treatments.load_by_pairs(tx, since=earliest_days(first_days))
         if treatment.prescriber not in exempt_numbers
+        for patient_id in group_by_id.get(treatment.patient_id, [treatment.patient_id])
         for written_on in treatment.missed.split()
     }
