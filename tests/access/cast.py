@@ -296,6 +296,7 @@ class Cast:
         self.imported_on: date | None = None
         self.is_roster_overdue = False
         """Whether the agency has had its 30 days to send the imported officers' first roster."""
+        self._had_roster = False
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
         """The pharmacy at which each pharmacist works."""
         self.complaints: dict[str, bool] = {}
@@ -359,12 +360,14 @@ class Cast:
         """Apply what follows from the decisions so far, and from today's date."""
         self.imported_on = self.imported_on or today
         self.is_roster_overdue = (today - self.imported_on).days >= 30
+        is_first_roster = self.roster.value is not None and not self._had_roster
+        self._had_roster = self.roster.value is not None
         for account in self.accounts:
             self._follow_move(account)
             account.update(today)
-            if not self._is_missing_from_roster(account):
+            if is_first_roster or not self._is_missing_from_roster(account):
                 account.is_kept_without_roster.value = False
-            elif self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
+            if self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
                 account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)
             if not account.is_open:
                 account.change.value = None

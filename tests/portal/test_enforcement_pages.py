@@ -120,7 +120,7 @@ async def test_the_approver_is_warned_while_the_agencys_roster_lacks_the_request
         await portal.does(ApprovalAgencyListReceived, administrator=approver.email, persons=persons, **roster)
         assert ("Not on roster" in (await admin.open("/admin/requests")).text) == (not persons)
         await (await admin.open("/admin/today")).follow(f"Report request by {officer.name}")
-        assert ("not on the latest roster" in admin.text) == (not persons)
+        assert ("not on a current roster" in admin.text) == (not persons)
 
 
 async def test_the_roster_offers_to_record_a_training_only_for_an_account(portal):

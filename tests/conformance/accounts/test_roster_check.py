@@ -18,6 +18,7 @@ from messages.account import (
 from messages.import_ import ImportAccounts, ImportedAccount
 from messages.list import ListPage, ListRequested
 from messages.registration import Applicant
+from store.registration import agencies
 from tests.helpers.account_life import ELIGIBILITY, account, listed, rows_of, secret_link, suspension
 from tests.helpers.databases import change
 from tests.helpers.histories import SearchOffice
@@ -140,10 +141,21 @@ async def test_an_imported_officer_without_a_roster_is_a_task_after_30_days(benc
     assert await tasks(bench) == ["JO"]
     await {"kept": keep, "closed": close, "listed": lambda bench: send_roster(bench, "jo", agency="EPD")}[ending](bench)
     assert await tasks(bench) == []
-    if ending == "kept":  # A first roster that has the officer, and then drops her, is news.
-        await send_roster(bench, "jo")
-        await send_roster(bench)
-        assert await tasks(bench) == ["JO"]
+
+
+@pytest.mark.parametrize("agency", ["Example Police", "Example PD"])
+async def test_a_decision_without_a_roster_is_no_answer_to_the_first_one(bench, agency):
+    for name in ("JO", "MAX"):
+        await import_user(bench, name, agency=agency)
+    bench.now += timedelta(days=30)
+    for name in ("JO", "MAX"):
+        assert await keep(bench, name) == DONE
+    assert await bench.store.read(lambda tx: agencies.load_listing_keys(tx, "JO")) == set()
+    await send_roster(bench, "max")
+    assert await tasks(bench) == ["JO"]
+    await keep(bench)
+    await send_roster(bench)
+    assert await tasks(bench) == ["MAX"]
 
 
 @pytest.mark.parametrize("listed_as", ["jo", "second", "third"])
