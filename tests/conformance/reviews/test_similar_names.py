@@ -144,6 +144,21 @@ async def test_the_first_fill_of_the_twin_who_was_searched_ends_the_excuse(offic
     assert await count_missed_reviews(office, "SAM") == 1
 
 
+@pytest.mark.parametrize(
+    ("searched", "missed"),
+    [(("Maria", "Tanzy", BORN_ON), 0), (("Mari", "Tansy", BORN_ON), 1)],
+    ids=["hers", "either's"],
+)
+async def test_a_colleagues_search_for_a_twin_ends_only_an_excuse_that_fits_both(office, searched, missed):
+    await open_account(office.store, "COLLEAGUE", dea="AB1234563")
+    await office.ask("SAM", *searched)
+    await prescribe(office, ("Maria", "Tansy", BORN_ON))
+    assert await count_missed_reviews(office, "SAM") == 0
+    await add_history(office, ("Marie", "Tansy", BORN_ON))
+    await office.ask("COLLEAGUE", "Marie", "Tansy", BORN_ON)
+    assert await count_missed_reviews(office, "SAM") == missed
+
+
 async def test_a_spelling_that_other_patients_have_may_be_a_twin_s_name(office):
     for last_name in ("Ashgrove", "Quillon", "Vantreese"):
         await office.fills("Daniela", last_name, "1971-02-03")
