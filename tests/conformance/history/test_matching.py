@@ -159,6 +159,16 @@ async def test_a_revision_does_not_undo_a_merge(office):
     assert len((await office.ask("ADA", *MARIA)).report.fills) == 3
 
 
+async def test_a_revision_gives_no_unclear_record_to_a_namesake(office):
+    ann = {"first_name": "MARIA", "last_name": "OLMEDO", "date_of_birth": BORN, "middle_name": "ANN"}
+    await bring(office.store, record(patient=ann))
+    await office.fills(*MARIA, patient={"middle_name": "ROSE"})
+    await merge_misspelling(office)
+    await bring(office.store, record(patient=ann, days_supply=28, status="revise"), now=NOW + timedelta(hours=1))
+    people = await office.store.read(lambda tx: load_patients(tx, [KEY]))
+    assert [len(person.entries) for person in people] == [1, 1, 1]
+
+
 async def test_a_merged_misspelling_joins_the_namesake_whom_it_fits(office):
     for middle_name in ("ANN", "ROSE"):
         await office.fills(*MARIA, patient={"middle_name": middle_name})
