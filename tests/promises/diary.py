@@ -55,6 +55,13 @@ class Key(NamedTuple):
         return cls(*(getattr(fill, name) for name in cls._fields))
 
 
+class Rejection(NamedTuple):
+    """A rejected correction, and the fields to which it gave another value."""
+
+    key: Key
+    changed_fields: frozenset[str]
+
+
 @dataclass(frozen=True, slots=True)
 class Record:
     """One version of a dispensation record. ``values`` are its ASAP fields."""
@@ -69,8 +76,8 @@ class Record:
     """It is unknown after the void of a file whose record was corrected later."""
     earlier_versions: tuple[Record, ...] = ()
     was_void_sent: bool = False
-    rejected_key: Key | None = None
-    """The key of a correction that was rejected, and has not been corrected in turn."""
+    rejections: tuple[Rejection, ...] = ()
+    """The corrections that were rejected, and have not been corrected in turn."""
     file_voided_on: date | None = None
 
     @property
@@ -159,6 +166,8 @@ class Diary:
     searches: list[Search] = field(default_factory=list)
     accounts: dict[str, Account] = field(default_factory=_list_first_accounts)
     pharmacies: dict[str, Pharmacy] = field(default_factory=_list_first_pharmacies)
+    merges: dict[int, set[tuple[Name, str]]] = field(default_factory=dict)
+    """The names and sexes that an administrator has merged, by the number of the merge."""
     has_patient_decision: bool = False
     """Whether an administrator has decided a possible patient match or mix-up."""
 

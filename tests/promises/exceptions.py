@@ -15,6 +15,8 @@ from tests.promises.diary import DAY, Diary, Record, Search
 
 AFTER_A_VOID = ("viewed alerts",)
 """indicators.md: A correction withdraws an alert, so the next one is new."""
+AFTER_AN_UNDO = {"merge_same_patients": False}
+"""patient-merging.md, "Automatic merges": The system never merges a patient whom an administrator has separated."""
 
 
 def is_search_unrecognized(diary: Diary, search: Search, record: Record) -> bool:
@@ -23,7 +25,7 @@ def is_search_unrecognized(diary: Diary, search: Search, record: Record) -> bool
         return False
     return (
         _is_name_too_different(search, record)
-        or _was_left_unopened(search, record)
+        or _was_left_unopened(diary, search, record)
         or _may_be_another_persons(diary, search, record)
     )
 
@@ -46,15 +48,19 @@ def _is_name_too_different(search: Search, record: Record) -> bool:
     return differences > 1 or (len(last_names) > 1 and not is_variant)
 
 
-def _was_left_unopened(search: Search, record: Record) -> bool:
-    """Fills with the record's name and sex were listed as a candidate's, but the user did not open that report."""
-    return any((other.name, other.sex) == (record.name, record.sex) for other in search.unopened)
+def _was_left_unopened(diary: Diary, search: Search, record: Record) -> bool:
+    """Fills with the record's name and sex, or merged with it, were a candidate's, but the user did not open that report."""
+    own = record.name, record.sex
+    spellings = {own}.union(*(merged for merged in diary.merges.values() if own in merged))
+    return any((other.name, other.sex) in spellings for other in search.unopened)
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
     """The searched name has records of its own, its report has been emptied, or it is also a namesake's."""
     if search.name != record.name:
-        return any(version.name == search.name for version in diary.versions)
+        # The searched name fits both a woman and a man, and fills without a sex may be either's.
+        fits_two = {one.sex for one in diary.active_records if one.name == record.name} == {"F", "M", "U"}
+        return fits_two or any(version.name == search.name for version in diary.versions)
     is_emptied = all(diary.records[shown.no].state != "active" and shown.sex != record.sex for shown in search.shown)
     if search.shown and is_emptied:
         return True

@@ -14,8 +14,8 @@ from tests.promises.world import open_world
 
 pytestmark = pytest.mark.long
 
-SEEDS = (*range(1, 31), 41, 49, 77, 102, 116, 177, 457)
-"""Each of the later seeds breaks a promise in release 0.15.0 in a way that the first thirty do not."""
+SEEDS = (*range(1, 31), 41, 49, 77, 102, 116, 177, 457, 822, 1148, 2330)
+"""Each of the later seeds has broken a promise in a way that the first thirty do not."""
 
 
 @pytest.fixture

@@ -59,7 +59,7 @@ async def errors_follow_corrections(world: World, sight: Sight) -> Breaches:
         is_open = any((error.prescription_number, str(error.filled_on)) == (fill[0], str(fill[1])) for error in errors)
         if record.state == "rejected" and not is_open and not record.was_void_sent:
             yield "no error", record.no
-        if record.state == "active" and is_open and record.rejected_key is None:
+        if record.state == "active" and is_open and not record.rejections:
             yield "the error stays open", record.no
 
 

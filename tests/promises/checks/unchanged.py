@@ -9,7 +9,7 @@ from tests.promises import exceptions
 from tests.promises.cast import PRESCRIBERS, STRANGER
 from tests.promises.checks import Breaches
 from tests.promises.sight import Sight
-from tests.promises.steps import accounts, fills, patients
+from tests.promises.steps import accounts, fills, patients, site
 from tests.promises.world import World
 
 
@@ -44,7 +44,9 @@ def a_stranger_changes_nothing(world: World, sight: Sight) -> Breaches:
     return _compare(world, sight, treat_stranger, ignored=["missing days"])
 
 
-def a_fill_that_is_voided_and_resent_is_as_before(world: World, sight: Sight) -> Breaches:
+async def a_fill_that_is_voided_and_resent_is_as_before(world: World, sight: Sight) -> Breaches:
+    """A new exemption reaches the stored records only with the next nightly job (rule 43), so that runs first."""
+
     async def void_and_resend() -> None:
         diary = world.diary
         if not diary.active_records or exceptions.may_have_lost_its_past(diary.records.values()):
@@ -57,23 +59,34 @@ def a_fill_that_is_voided_and_resent_is_as_before(world: World, sight: Sight) ->
         await fills.submit(world, (fills.NEW, record))
         diary.records[record.no] = record
 
-    return _compare(world, sight, void_and_resend, ignored=exceptions.AFTER_A_VOID)
+    with world.fork():
+        if any(pharmacy.excuses for pharmacy in world.diary.pharmacies.values()):
+            await site.wait(world)
+            sight = Sight(world)
+        breaches = [one async for one in _compare(world, sight, void_and_resend, ignored=exceptions.AFTER_A_VOID)]
+    for breach in breaches:
+        yield breach
 
 
 async def an_undone_merge_is_like_a_declined_one(world: World, sight: Sight) -> Breaches:
-    """Rule 119."""
+    """Rule 119. But an alert that the merge made news stays unread, because nobody has opened the report since (rule 29)."""
     with world.fork():
+        world.change_policy(**exceptions.AFTER_AN_UNDO)
         decision = await patients.decide(world, how="decline")
         if decision is None or decision.proposal.kind != "merge":
             return
         await world.project()
         declined = await _summarize(world, Sight(world))
     with world.fork():
+        world.change_policy(**exceptions.AFTER_AN_UNDO)
         decision = await patients.decide(world, how="accept")
         await world.project()
+        unread = set(declined["viewed alerts"]) - set(await _list_viewed_alerts(Sight(world)))
         await world.tell("patient.merge_undone", proposal=decision.result["proposal"], **accounts.DECISION)
         await world.project()
         undone = await _summarize(world, Sight(world))
+    for summary in (declined, undone):
+        summary["viewed alerts"] = [alert for alert in summary["viewed alerts"] if alert not in unread]
     for breach in _find_first_change(declined, undone):
         yield breach
 
@@ -112,11 +125,16 @@ async def _summarize(world: World, sight: Sight) -> dict[str, Any]:
         "alerts": sorted(
             f"{name} {row.rule} {row.raised_on} {row.is_doubtful} {row.has_doubted_fill}" for name, row in alerts
         ),
-        "viewed alerts": sorted(f"{name} {row.rule} {row.raised_on}" for name, row in alerts if row.is_viewed),
+        "viewed alerts": await _list_viewed_alerts(sight),
         "marked fills": sorted(record.no for record in await sight.read_blamed_records()),
         "missed reviews": await sight.count_missed_reviews(),
         "missing days": await sight.read_lists("missing_days"),
     }
+
+
+async def _list_viewed_alerts(sight: Sight) -> list[str]:
+    lists = await sight.read_lists("alerts")
+    return sorted(f"{name} {row.rule} {row.raised_on}" for name, rows in lists.items() for row in rows if row.is_viewed)
 
 
 PROMISES = (

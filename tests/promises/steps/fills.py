@@ -11,11 +11,13 @@ from messages.dispensation import DispensationFileSubmitted
 from tests.correction.site import GATEWAY
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void
 from tests.promises.cast import PATIENTS, PHARMACIST, STRANGER, dea_of
-from tests.promises.diary import DAY, File, Form, Record, Search
+from tests.promises.diary import DAY, File, Form, Record, Rejection, Search
 from tests.promises.steps._records import write_pharmacy, write_record
 from tests.promises.world import OTHER_PHARMACY, World
 
 NEW, REVISE, VOID = "00", "01", "02"
+_MAIN_FIELDS = frozenset({"PAT07", "PAT08", "PAT18", "DSP08", "DSP10", "DSP17", "PRE02"})
+"""The patient, drug, days' supply, date sold and prescriber."""
 
 
 async def fill(world: World, *, no: int, **details: Any) -> None:
@@ -53,14 +55,21 @@ async def correct(
             await world.project()
         counts = await submit(world, (NEW, new))
     old = world.diary.records[no]
+    changed_fields = frozenset(name for name, value in new.values.items() if value != old.values.get(name, ""))
     if counts["stored"] or counts["revised"]:
-        # Neither another quantity nor the version that was to be replaced corrects a rejected record.
-        ends_rejection = new.key == old.rejected_key and new.values != old.values
-        rejected_key = None if ends_rejection else old.rejected_key
-        world.diary.records[no] = replace(new, state="active", earlier_versions=old.versions, rejected_key=rejected_key)
+        rejections = tuple(one for one in old.rejections if not _is_corrected(one, new, changed_fields))
+        world.diary.records[no] = replace(new, state="active", earlier_versions=old.versions, rejections=rejections)
     else:
         state = "voided" if counts["voided"] else old.state
-        world.diary.records[no] = replace(old, state=state, rejected_key=new.key)
+        rejection = Rejection(new.key, frozenset(name for name in changed_fields if new.values[name]))
+        world.diary.records[no] = replace(old, state=state, rejections=(*old.rejections, rejection))
+
+
+def _is_corrected(rejection: Rejection, record: Record, changed_fields: frozenset[str]) -> bool:
+    """Neither another quantity nor the version that was to be replaced corrects it, even with an updated address."""
+    if rejection.changed_fields:
+        changed_fields &= rejection.changed_fields | _MAIN_FIELDS
+    return record.key == rejection.key and bool(changed_fields)
 
 
 def _write_correction(world: World, old: Record, changes: dict[str, Any]) -> Record:

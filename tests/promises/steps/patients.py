@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any, Literal, NamedTuple
 
-from handlers.patients.keys import split_patient_id
+from handlers.patients.keys import Person, patient_key, split_patient_id
 from messages.history_report import HistoryAnswer, Proposal
 from messages.list import ListedPatient
 from tests.promises.cast import DELEGATE, PATIENTS, PHARMACIST
@@ -114,4 +114,14 @@ async def decide(
     if answer is None:
         return None
     world.diary.has_patient_decision = True
+    if how == "accept" and "proposal" in answer.result:
+        merged = [record for record in world.diary.active_records if _make_key(record) in proposal.patient_ids]
+        world.diary.merges[answer.result["proposal"]] = {(record.name, record.sex) for record in merged}
+    elif how == "undo merge":
+        world.diary.merges.pop(proposal.no, None)
     return Decision(proposal, answer.result)
+
+
+def _make_key(record: Record) -> str:
+    first_name, last_name, born_on = record.name
+    return patient_key(Person(last_name, first_name, str(born_on), record.sex, record.values["PAT16"]))
