@@ -220,9 +220,8 @@ def _describe_faults(report: FileReport) -> _Variables:
 
 def _describe_fault(fault: Fault, *, names_pharmacy: bool) -> _Variables:
     """Return a fault as a row for an email. It names no patient (rule 47)."""
-    row = {name: getattr(fault, name) for name in ("check", "severity", "for_vendor")} | {
-        "message": fault.email_message
-    }
+    row = {name: getattr(fault, name) for name in ("check", "severity", "for_vendor")}
+    row["message"] = fault.email_message
     optional_fields = ["prescription", "segment", "field", "fill_date", "line"]
     if names_pharmacy:
         optional_fields.append("pharmacy")
