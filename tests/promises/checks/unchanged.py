@@ -69,7 +69,8 @@ async def a_fill_that_is_voided_and_resent_is_as_before(world: World, sight: Sig
 
 
 async def an_undone_merge_is_like_a_declined_one(world: World, sight: Sight) -> Breaches:
-    """Rule 119. But an alert that the merge made news stays unread, because nobody has opened the report since (rule 29)."""
+    """Rule 119. But either decision can make a viewed alert news, because it changes whose fills count (rule 29)."""
+    viewed_before = set(await _list_viewed_alerts(sight))
     with world.fork():
         world.change_policy(**exceptions.AFTER_AN_UNDO)
         decision = await patients.decide(world, how="decline")
@@ -82,6 +83,7 @@ async def an_undone_merge_is_like_a_declined_one(world: World, sight: Sight) -> 
         decision = await patients.decide(world, how="accept")
         await world.project()
         unread = set(declined["viewed alerts"]) - set(await _list_viewed_alerts(Sight(world)))
+        unread |= viewed_before - set(declined["viewed alerts"])
         await world.tell("patient.merge_undone", proposal=decision.result["proposal"], **accounts.DECISION)
         await world.project()
         undone = await _summarize(world, Sight(world))
