@@ -220,11 +220,12 @@ async def test_a_dropped_users_access_is_urgent_every_morning_until_it_is_settle
     )
     roster = {"agency": "Derby Police", "official_name": "Pat", "official_title": "Chief", "sent_on": site.bench.today}
     await send(site, ApprovalAgencyListReceived(administrator=ADMINISTRATOR, persons=(), **roster))
-    for days in (1, 1, 48):
+    # Lou's agency has 30 days to send its first list. After that, Lou is a task too, but not an urgent one.
+    for days, ranks in ((1, ["urgent"]), (1, ["urgent"]), (48, ["urgent", "new"])):
         assert (await read_next_email(site, days=days)).subject.startswith("Tasks: 1 urgent")
-        assert await list_ranks(site, key) == ["urgent"]
+        assert await list_ranks(site, key) == ranks
     await send(site, suspension("KIM"))
-    assert await list_ranks(site, key) == ["open"]
+    assert await list_ranks(site, key) == ["new", "open"]
 
 
 @pytest.mark.long

@@ -48,8 +48,8 @@ async def test_two_charts_show_their_reports_in_frames_without_third_party_cooki
             await aspen.evaluate("location.reload()")
         await expect(aspen.locator("article h1")).to_contain_text("Aspen")
         await expect(aspen.get_by_role("button", name="Print")).to_be_visible()
-        # Two reports were opened. The misspelled name counts too, with and without a sex, in case it is a new patient.
-        assert portal.counted.number("SELECT count(*) FROM reviews") == 2 + 2
+        # Two reports were opened. The misspelled name counts too, in one row for both sexes, in case it is a new patient.
+        assert portal.counted.number("SELECT count(*) FROM reviews") == 2 + 1
 
         async with page.expect_console_message(lambda message: "frame-ancestors" in message.text):
             await page.goto(f"{stranger.url}/chart?{urlencode({'frame': aspen.url})}")
