@@ -50,5 +50,9 @@ def _tabulate_fields(fields: Sequence[FieldRow]) -> str:
 
 
 def _describe_type(field: FieldRow) -> str:
-    """Return the field's type. For a secret, the guide refers to a section of its own page, which the manual lacks."""
-    return "[secret](../../publishing/secrets.md) string" if "(secret" in field.content else field.content
+    """Return the field's type, without the codes that its description already lists."""
+    if "(secret" in field.content:  # The guide refers to a section of its own page, which the manual lacks.
+        return "[secret](../../publishing/secrets.md) string"
+    codes = field.content.removeprefix("one of: ").split(", ")
+    is_explained = all(code.isdigit() and f"`{code}`" in field.description for code in codes)
+    return "string code" if is_explained else field.content
