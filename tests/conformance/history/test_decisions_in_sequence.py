@@ -1,12 +1,15 @@
 """One decision about a patient does not lose another, or a pending match (rules 117 to 119). All people are made up."""
 
+from datetime import timedelta
+
 import pytest
 
-from handlers.patients.keys import Person, patient_key
+from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientRejoined, PatientToldApart
-from tests.conformance.history.identities import KEY, LICENSE, MARIA
+from tests.conformance.history.identities import KEY, LICENSE, MARIA, STAMFORD
 from tests.helpers.databases import rows
 from tests.helpers.patient_matches import ADMINISTRATOR, proposals
+from tests.helpers.people import open_account
 
 MARRIED = ("Maria", "Quill", "1991-05-06")
 MISSPELLED = ("Maria", "Olmeda", "1991-05-06")
@@ -65,6 +68,31 @@ async def test_a_pending_match_follows_a_separation_and_its_undoing(office):
     assert await list_pending_matches(office) == original
     await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
     assert await list_pending_matches(office) == separated
+
+
+async def test_a_namesake_who_moved_has_her_review_and_its_view_once_her_zip_codes_are_merged(office):
+    today = office.now.date()
+    await open_account(office.store, "JO", "Admin")
+    await office.fills(*MARIA, patient={"middle_name": "ELENA", "zip": "06360"}, filled_on=today - timedelta(days=50))
+    await office.fills(*MARIA, patient={"middle_name": "ISABEL"} | LICENSE, filled_on=today - timedelta(days=40))
+    await office.fills(*MARIA, patient=STAMFORD | LICENSE, filled_on=today)
+    await office.read_all()
+
+    async def open_report(requester, *, is_elena, **fields):
+        listed = await office.ask(requester, *MARIA, **fields)
+        (person,) = (person for person in listed.persons if (person.middle_name == "ELENA") == is_elena)
+        return (await office.choose(requester, listed, person.no)).report
+
+    assert len((await open_report("ADA", is_elena=False)).fills) == 2
+    await office.send(PatientToldApart(patient_id=KEY, **ADMINISTRATOR))
+    old_home, new_home = (KEY + hash_id_suffix(KEY, zip_code) for zip_code in ("06103", STAMFORD["zip"]))
+    await office.send(PatientMerged(patient_id=new_home, same_as=(old_home,), **ADMINISTRATOR))
+    await office.read_all()
+
+    assert await rows(office.store, f"SELECT 1 FROM missed_reviews WHERE written_on = '{today}'") == []
+    for is_elena in (False, True):
+        report = await open_report("JO", is_elena=is_elena, reason="An audit.")
+        assert any(access.role != "Admin" for access in report.access) != is_elena
 
 
 async def separate_and_rejoin(office):
