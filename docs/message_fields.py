@@ -18,6 +18,7 @@ FAMILIES = ("registration", "approval", "dispensation", "ticket")
 
 _LISTED_RECORD = "records[]."
 """The path of a record in a list. Its fields are those of a single record, so the page shows them only once."""
+_ID_FORMAT = "string, up to 64 letters, digits, periods, hyphens, colons or underscores"
 
 
 def describe_family(family: str) -> str:
@@ -50,9 +51,11 @@ def _tabulate_fields(fields: Sequence[FieldRow]) -> str:
 
 
 def _describe_type(field: FieldRow) -> str:
-    """Return the field's type, without the codes that its description already lists."""
+    """Return the field's type, without what its description or another page already says."""
     if "(secret" in field.content:  # The guide refers to a section of its own page, which the manual lacks.
         return "[secret](../../publishing/secrets.md) string"
+    if field.content == _ID_FORMAT:
+        return "[ID](../../publishing/values.md#in-messages-commands-and-the-portal) string"
     codes = field.content.removeprefix("one of: ").split(", ")
     is_explained = all(code.isdigit() and f"`{code}`" in field.description for code in codes)
     return "string code" if is_explained else field.content
