@@ -7,7 +7,8 @@
 ``format9`` from release 0.8.0 (a8af9513), ``format10`` from release 0.9.0 (d8d24161),
 ``format11`` from release 0.10.0 (892a4e0c), ``format12`` from release 0.11.0 (3ea96dbc),
 ``format13`` from release 0.12.0 (31ac493e), ``format14`` from release 0.13.0 (82c44cbb),
-``format15`` from release 0.14.0 (afbb4a75), and ``format16`` from release 0.15.0 (898e5f21).
+``format15`` from release 0.14.0 (afbb4a75), ``format16`` from release 0.15.0 (898e5f21),
+and ``format17`` from release 0.16.0 (3da820ba).
 
     @pytest.mark.parametrize("name", STORES)
     async def test_something(name, empty_store_url, tmp_path):  # runs on both engines
