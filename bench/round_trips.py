@@ -30,8 +30,8 @@ from bench.load import RECORD_KIND, RECORD_QUEUE, fill, record_bodies, reply_que
 from bench.stage import Process, Stage
 from messages.errors import Misconfigured
 
-_BASELINE_COMMIT: Final = "898e5f21"
-"""Release 0.15.0. Unless ``--other`` names a version, this version is compared with that one."""
+_BASELINE_COMMIT: Final = "3da820ba"
+"""Release 0.16.0. Unless ``--other`` names a version, this version is compared with that one."""
 _DEADLINE_SECONDS: Final = 600  # The slowest program needs up to three minutes on a slow machine.
 _POLL_SECONDS: Final = 0.01  # This is less than 1% of the shortest round.
 _ALL_SENT: Final = "SELECT count(*) = 0 FROM outbox WHERE channel = 'answer' AND state <> 'sent'"
