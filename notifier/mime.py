@@ -1,24 +1,22 @@
-"""Write the MIME content of an email: plain text and HTML, followed by attachments. Also wrap text and shorten subjects.
-
-``EmailMessage`` of the standard library needs a millisecond for each email. This code is many times faster, because it knows
-only this one structure. Sources: RFC 5322, RFC 2045 to 2047, RFC 2183.
-"""
+"""Write an email in MIME format: plain text and HTML, followed by attachments. Also wrap text and shorten subjects."""
 
 from __future__ import annotations
 
-import base64
-import binascii
+import email.policy
 import hashlib
 import re
+import textwrap
+from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from email.header import Header
+from email.message import MIMEPart
+from email.utils import quote
 
-LINE_OCTETS_MAX = 998  # RFC 5322 §2.1.1
-_ENCODED_WORD = re.compile(rb".{1,39}(?![\x80-\xbf])", re.DOTALL)
-"""Up to 39 bytes that end on a UTF-8 character boundary. In base64, with "Subject: =?utf-8?b?…?=", the line stays under 76."""
-
+_LINE_OCTETS_MAX = 998  # RFC 5322 §2.1.1
+_POLICY = email.policy.SMTPUTF8.clone(refold_source="none", max_line_length=76)
+"""Headers are written as given. Refolding would encode a long List-Id, or a mailbox such as jörg@example.org."""
 _MEDIA_TYPE = re.compile(r"[a-z]+/[a-z0-9.+-]+")
 _UNSAFE_FILE_NAME_CHARS = re.compile(r"[^A-Za-z0-9._-]+")
-_ATEXT_PHRASE = re.compile(r"[A-Za-z0-9!#$%&'*+/=?^_`{|}~ -]+")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,73 +33,59 @@ class Attachment:
 
 
 def encode_header_text(text: str) -> str:
-    """Return text for a header. Other text than plain ASCII is encoded (RFC 2047).
-
-    Text that looks like an encoded word is encoded, too. So nobody's name is decoded into something else.
-    """
-    if text.isascii() and text.isprintable() and "=?" not in text:
-        return text
-    words = _ENCODED_WORD.findall(text.encode())
-    return "\r\n ".join(f"=?utf-8?b?{base64.b64encode(word).decode()}?=" for word in words)
+    """Return text for a header. Other text than plain ASCII is encoded (RFC 2047)."""
+    return (
+        text if _is_plain(text) else Header(text, "utf-8", maxlinelen=76, header_name="Subject").encode(linesep="\r\n")
+    )
 
 
 def named_mailbox(name: str, address: str) -> str:
-    """Return ``Name <address>`` for a header. The name is quoted or encoded if necessary."""
+    """Return ``Name <address>`` for a header. The name is quoted or encoded."""
     if not name:
         return f"<{address}>"
-    if _ATEXT_PHRASE.fullmatch(name) and "=?" not in name:
-        phrase = name
-    elif name.isascii() and name.isprintable() and "=?" not in name:
-        phrase = '"' + name.replace("\\", "\\\\").replace('"', '\\"') + '"'
-    else:
-        phrase = encode_header_text(name)
+    phrase = f'"{quote(name)}"' if _is_plain(name) else encode_header_text(name)
     return f"{phrase}\r\n <{address}>"
 
 
-def build_mime_body(text: str, html: str, attachments: tuple[Attachment, ...], *, seed: str) -> str:
-    """Return what follows the headers of the email. The same arguments always give the same text.
+def _is_plain(text: str) -> bool:
+    """Return whether text needs no encoding. If it looks like an encoded word, a reader would decode it into something else."""
+    return text.isascii() and text.isprintable() and "=?" not in text
 
-    The boundary between the parts is a hash of the parts, so no text can contain it.
-    """
+
+def build_email(headers: Mapping[str, str], text: str, html: str, attachments: Sequence[Attachment]) -> bytes:
+    """Return an email with these encoded headers. The same arguments always give the same bytes."""
     # Character references keep the HTML in ASCII. Otherwise a single "·" would force an encoding that enlarges the whole page.
     page = html.encode("ascii", "xmlcharrefreplace").decode()
-    parts = (_text_part("plain", text), _text_part("html", page))
-    alternative = _multipart("alternative", parts, seed)
-    if not attachments:
-        return f"MIME-Version: 1.0\r\n{alternative}"
-    files = tuple(_file_part(attachment) for attachment in attachments)
-    return f"MIME-Version: 1.0\r\n{_multipart('mixed', (alternative, *files), seed)}"
+    # No text can contain its own hash. Attachments are in base64, which has no hyphens.
+    boundary = hashlib.sha256(f"{text}\0{page}".encode()).hexdigest()[:32]
+    message = MIMEPart(_POLICY)
+    message.make_alternative(f"alternative-{boundary}")
+    message.attach(_build_text_part(text, "plain"))
+    message.attach(_build_text_part(page, "html"))
+    if attachments:
+        message.make_mixed(f"mixed-{boundary}")
+    for attachment in attachments:
+        message.attach(_build_file_part(attachment))
+    for name, value in headers.items():
+        message.set_raw(name, value)
+    message["MIME-Version"] = "1.0"
+    return message.as_bytes()
 
 
-def _multipart(subtype: str, parts: tuple[str, ...], seed: str) -> str:
-    digest = hashlib.sha256("\0".join((seed, subtype, *parts)).encode()).hexdigest()[:32]
-    boundary = f"=_{digest}"
-    inner = "".join(f"--{boundary}\r\n{part}\r\n" for part in parts)
-    return f'Content-Type: multipart/{subtype};\r\n boundary="{boundary}"\r\n\r\n{inner}--{boundary}--\r\n'
+def _build_text_part(text: str, subtype: str) -> MIMEPart:
+    """Encode the text only if SMTP requires it, so that the links in a saved email stay whole."""
+    is_7bit = text.isascii() and max(map(len, text.split("\n"))) <= _LINE_OCTETS_MAX
+    part = MIMEPart(_POLICY)
+    part.set_content(text, subtype, cte="7bit" if is_7bit else "quoted-printable")
+    return part
 
 
-def _text_part(subtype: str, text: str) -> str:
-    lines = text.rstrip("\n").split("\n")
-    content = "\r\n".join(lines) + "\r\n"
-    if content.isascii() and max(map(len, lines)) <= LINE_OCTETS_MAX:
-        charset = "us-ascii"
-        encoding = "7bit"
-    else:
-        charset = "utf-8"
-        encoding = "quoted-printable"
-        content = binascii.b2a_qp(content.encode(), quotetabs=False, istext=True).decode("ascii")
-    return _part(f"text/{subtype}; charset={charset}", encoding, content)
-
-
-def _file_part(attachment: Attachment) -> str:
+def _build_file_part(attachment: Attachment) -> MIMEPart:
     name = _UNSAFE_FILE_NAME_CHARS.sub("_", attachment.name).strip("._")[:80] or "attachment"
-    encoded = base64.encodebytes(attachment.text.encode("utf-8", "replace")).decode("ascii")
-    media_type = f'{attachment.media_type}; charset=utf-8\r\nContent-Disposition: attachment; filename="{name}"'
-    return _part(media_type, "base64", encoded.replace("\n", "\r\n"))
-
-
-def _part(media_type: str, encoding: str, content: str) -> str:
-    return f"Content-Type: {media_type}\r\nContent-Transfer-Encoding: {encoding}\r\n\r\n{content}"
+    content = attachment.text.encode("utf-8", "replace")
+    part = MIMEPart(_POLICY)
+    part.set_content(content, *attachment.media_type.split("/"), filename=name, params={"charset": "utf-8"})
+    return part
 
 
 SUBJECT_CHARS_MAX = 70
@@ -125,29 +109,13 @@ def shorten_subject(subject: str) -> str:
 
 def wrap_text(text: str) -> str:
     """Wrap the text at 76 columns. The lines of a list entry are indented. Words and links are never broken."""
-    lines: list[str] = []
-    for line in text.split("\n"):
-        line = line.rstrip()  # noqa: PLW2901 - the same line, trimmed
-        if len(line) <= TEXT_COLUMNS:
-            lines.append(line)
-        else:
-            lines.extend(_wrap_line(line))
+    lines = [_wrap_line(line.rstrip()) for line in text.split("\n")]
     return _BLANK_PARAGRAPHS.sub("\n\n", "\n".join(lines)).strip("\n") + "\n"
 
 
-def _wrap_line(line: str) -> list[str]:
+def _wrap_line(line: str) -> str:
     """Wrap one line at spaces. Continuation lines are indented to align with the text after an indent or a bullet."""
-    indent = _INDENT.match(line)
-    prefix = indent[0] if indent else ""
-    width = TEXT_COLUMNS - len(prefix)
-    rows: list[str] = []
-    row = ""
-    for word in line[len(prefix) :].split(" "):
-        if row and len(row) + 1 + len(word) > width:
-            rows.append(row)
-            row = word
-        else:
-            row = f"{row} {word}" if row else word
-    rows.append(row)
-    hanging_indent = " " * len(prefix)
-    return [prefix + rows[0], *(hanging_indent + row for row in rows[1:])]
+    if len(line) <= TEXT_COLUMNS:
+        return line
+    indent = " " * (len(line) - len(_INDENT.sub("", line, count=1)))
+    return textwrap.fill(line, TEXT_COLUMNS, subsequent_indent=indent, break_long_words=False, break_on_hyphens=False)

@@ -23,7 +23,7 @@ from notifier.address import Sender, normalize_mailbox
 from notifier.catalog import LIST_VARIABLE, Template, load_catalog
 from notifier.compose import Composer
 from notifier.earlier_variables import upgrade_variables
-from notifier.mime import Attachment, build_mime_body, encode_header_text, named_mailbox, shorten_subject, wrap_text
+from notifier.mime import Attachment, build_email, encode_header_text, named_mailbox, shorten_subject, wrap_text
 from notifier.pages import page_url_builder, rewrite_secret_link
 from notifier.template_variables import one_line, validate_variables, without_optional
 
@@ -95,11 +95,12 @@ class Renderer:
         self._from = normalize_mailbox(sender.from_address)
         self._message_id_domain = sender.message_id_domain or self._from.rpartition("@")[2]
         self._list_domain = sender.list_id_domain or self._message_id_domain
-        self._common_headers = (
-            f"From: {named_mailbox(sender.from_name, self._from)}\r\n"
-            f"Reply-To: <{normalize_mailbox(sender.reply_to or sender.contact_email)}>\r\n"
-            f"Auto-Submitted: auto-generated\r\nContent-Language: {sender.language}\r\n"
-        )
+        self._common_headers = {
+            "From": named_mailbox(sender.from_name, self._from),
+            "Reply-To": f"<{normalize_mailbox(sender.reply_to or sender.contact_email)}>",
+            "Auto-Submitted": "auto-generated",
+            "Content-Language": sender.language,
+        }
 
     def template(self, name: str) -> Template:
         """Return the template of a notice.
@@ -184,18 +185,17 @@ class Renderer:
         attachments = (*csv_files, *notice.attachments)
         digest = hashlib.sha256("\0".join((notice.name, notice.key, recipient)).encode("utf-8", "replace"))
         message_id = f"<{digest.hexdigest()[:40]}@{self._message_id_domain}>"
-        list_id = ""
+        headers = self._common_headers | {
+            "To": f"<{recipient}>",
+            "Subject": encode_header_text(subject),
+            "Date": format_datetime(notice.planned_at.astimezone(UTC)),
+            "Message-ID": message_id,
+            "X-PMP-Notice": notice.name,
+        }
         if template.digest:  # It is sent regularly, so mail clients may treat it as a mailing list.
-            list_id = f"List-Id: <{notice.name.replace('_', '-')}.{self._list_domain}>\r\n"
-        mime_body = build_mime_body(text, html_body, attachments, seed=message_id)
-        content = (
-            f"{self._common_headers}To: <{recipient}>\r\nSubject: {encode_header_text(subject)}\r\n"
-            f"Date: {format_datetime(notice.planned_at.astimezone(UTC))}\r\nMessage-ID: {message_id}\r\n"
-            f"{list_id}X-PMP-Notice: {notice.name}\r\n{mime_body}"
-        )
-        return Mail(
-            sender=self._from, recipient=recipient, message_id=message_id, subject=subject, content=content.encode()
-        )
+            headers["List-Id"] = f"<{notice.name.replace('_', '-')}.{self._list_domain}>"
+        content = build_email(headers, text, html_body, attachments)
+        return Mail(sender=self._from, recipient=recipient, message_id=message_id, subject=subject, content=content)
 
     def _prepare_variables(self, template: Template, notice: Notice) -> dict[str, object]:
         """Validate a notice's variables, and point its links to the site's own portal pages."""
