@@ -1,27 +1,25 @@
 """Get access tokens for the mail server with OAuth 2 client credentials (RFC 6749 §4.4).
 
-``http.client`` follows no redirects and ignores proxy variables, so the secret goes only to the configured host. A failure is
-either ``Temporary``, so that the email is retried, or ``ServerMisconfigured``, which an operator must fix.
+A failure is either ``Temporary``, so that the email is retried, or ``ServerMisconfigured``, which an operator must fix.
 """
 
 from __future__ import annotations
 
 import asyncio
-import http.client
 import json
 import re
-import ssl
 import time
-from contextlib import closing, suppress
+from contextlib import suppress
 from dataclasses import dataclass, field
-from urllib.parse import urlencode, urlsplit, urlunsplit
+from pathlib import Path
 
+import httpx2
 from pydantic import BaseModel, Field, ValidationError
 
-from messages.tls import current_client_context, explain_certificate_error
+from messages.http_client import create_direct_client
+from messages.tls import explain_certificate_error
 from notifier.transport import ServerMisconfigured, Temporary
 
-_RESPONSE_BYTES_MAX = 64 * 1024
 _USABLE_SHARE_OF_LIFETIME = 0.8
 """A token is renewed after this share of its lifetime."""
 _FAILURE_CACHE_SECONDS = 5.0
@@ -54,9 +52,9 @@ class _TokenResponse(BaseModel):
 class TokenCache:
     """Keeps one token for all connections, until it is about to expire or the mail server refuses it."""
 
-    def __init__(self, client: OAuthClient, context: ssl.SSLContext | None, timeout_seconds: float) -> None:
+    def __init__(self, client: OAuthClient, ca_file: str | Path | None, timeout_seconds: float) -> None:
         self._client = client
-        self.context = context
+        self._ca_file = ca_file
         self._timeout_seconds = timeout_seconds
         self._lock = asyncio.Lock()
         self._cached: str | Temporary | ServerMisconfigured = ""
@@ -70,7 +68,7 @@ class TokenCache:
         """
         async with self._lock:
             if time.monotonic() >= self._cached_until:
-                result = await asyncio.to_thread(self._request_token)
+                result = await self._request_token()
                 if isinstance(result, _TokenResponse):
                     self._cached = result.access_token
                     seconds = result.expires_in * _USABLE_SHARE_OF_LIFETIME
@@ -86,15 +84,14 @@ class TokenCache:
         """Drop the cached token, so that a new one is requested next time."""
         self._cached_until = 0.0
 
-    def _request_token(self) -> _TokenResponse | Temporary | ServerMisconfigured:
+    async def _request_token(self) -> _TokenResponse | Temporary | ServerMisconfigured:
         try:
-            status, body = self._post()
-        except ssl.SSLCertVerificationError as error:
-            return ServerMisconfigured(
-                f"the token server's certificate was not accepted: {explain_certificate_error(error)}"
-            )
-        except (OSError, http.client.HTTPException):
+            response = await self._post()
+        except (OSError, httpx2.HTTPError, httpx2.InvalidURL) as error:
+            if cause := explain_certificate_error(error):
+                return ServerMisconfigured(f"the token server's certificate was not accepted: {cause}")
             return Temporary(code=None, reply="the token server cannot be reached")
+        status, body = response.status_code, response.content
         if status in (408, 429) or status >= 500:
             return Temporary(code=None, reply=f"the token server responded with status {status}")
         if status != 200:
@@ -104,10 +101,8 @@ class TokenCache:
         except ValidationError:
             return ServerMisconfigured("the token server's response does not contain an access token")
 
-    def _post(self) -> tuple[int, bytes]:
-        """Send the token request, and return the response's status and body."""
+    async def _post(self) -> httpx2.Response:
         client = self._client
-        url = urlsplit(client.token_url)
         form = {
             "grant_type": "client_credentials",
             "client_id": client.client_id,
@@ -115,18 +110,8 @@ class TokenCache:
         }
         if client.scope:
             form["scope"] = client.scope
-        connection: http.client.HTTPConnection
-        if url.scheme == "https":
-            ssl_context = self.context or current_client_context()  # The default trusts the system's authorities.
-            connection = http.client.HTTPSConnection(url.netloc, timeout=self._timeout_seconds, context=ssl_context)
-        else:
-            connection = http.client.HTTPConnection(url.netloc, timeout=self._timeout_seconds)
-        path_and_query = urlunsplit(("", "", url.path or "/", url.query, ""))
-        with closing(connection):
-            headers = {"Content-Type": "application/x-www-form-urlencoded", "Accept": "application/json"}
-            connection.request("POST", path_and_query, urlencode(form), headers)
-            with connection.getresponse() as response:
-                return response.status, response.read(_RESPONSE_BYTES_MAX)
+        async with create_direct_client(self._timeout_seconds, self._ca_file) as http:
+            return await http.post(client.token_url, data=form, headers={"Accept": "application/json"})
 
 
 def _error_code(body: bytes) -> str:

@@ -4,6 +4,7 @@ import asyncio
 import json
 from urllib.parse import urlsplit
 
+import httpx2
 import pytest
 
 from messages.errors import BrokerAway, Misconfigured
@@ -56,14 +57,14 @@ async def test_an_operator_policy_is_a_fault_only_if_it_limits_messages(rabbitmq
 @pytest.mark.parametrize(
     ("url", "expected"),
     [
-        ("https://pmp:made-up@mq.example.org", r"at mq\.example\.org:15671 \(TimeoutError\)\..* add :443\.$"),
-        ("https://pmp:made-up@mq.example.org:443", r"at mq\.example\.org:443 \(TimeoutError\)\.$"),
+        ("https://pmp:made-up@mq.example.org", r"at mq\.example\.org:15671 \(ConnectTimeout\)\..* add :443\.$"),
+        ("https://pmp:made-up@mq.example.org:443", r"at mq\.example\.org:443 \(ConnectTimeout\)\.$"),
     ],
 )
 async def test_a_silent_management_api_is_named_with_the_port_that_was_tried(url, expected, monkeypatch):
-    def connect(_host, _port, _seconds):
-        raise TimeoutError
+    async def time_out(_transport, _request):
+        raise httpx2.ConnectTimeout("")
 
-    monkeypatch.setattr("workers.broker.management._connect_to_any_node", connect)
+    monkeypatch.setattr(httpx2.AsyncHTTPTransport, "handle_async_request", time_out)
     with pytest.raises(BrokerAway, match=expected):
         await Management(url, "pmp").ask("GET", "overview")

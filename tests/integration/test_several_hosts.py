@@ -53,7 +53,7 @@ def silent_first_node(monkeypatch: pytest.MonkeyPatch) -> list[str]:
     resolve, connect, tried = socket.getaddrinfo, socket.socket.connect, []
 
     def two_addresses(host: str, *arguments: Any, **options: Any) -> list[Any]:
-        addresses = (SILENT_ADDRESS, "127.0.0.1") if host == "mq" else (host,)
+        addresses = (SILENT_ADDRESS, "127.0.0.1") if host in ("mq", b"mq") else (host,)
         return [info for address in addresses for info in resolve(address, *arguments, **options)]
 
     def note_and_connect(line: socket.socket, address: tuple[str, int]) -> None:
@@ -74,19 +74,22 @@ def dropping_packets(port: int | None) -> Iterator[None]:
         yield
 
 
-@pytest.mark.parametrize("protocol", ["amqp", "management"])
+async def test_a_silent_node_does_not_hide_the_management_api(rabbitmq: Broker, silent_first_node: list[str]) -> None:
+    url = URL(rabbitmq.management_url).with_host("mq")
+    with dropping_packets(url.port):
+        silent_first_node.clear()
+        await management.Management(str(url), "/").version()
+    assert silent_first_node == [SILENT_ADDRESS, "127.0.0.1"]
+
+
 async def test_a_silent_node_delays_one_connection_and_gets_another_chance_later(
-    protocol: str, rabbitmq: Broker, silent_first_node: list[str], monkeypatch: pytest.MonkeyPatch
+    rabbitmq: Broker, silent_first_node: list[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    url = URL(rabbitmq.amqp_url if protocol == "amqp" else rabbitmq.management_url).with_host("mq")
-    monkeypatch.setattr(management, "_CONNECT_SECONDS", 0.2)
+    url = URL(rabbitmq.amqp_url).with_host("mq")
 
     async def count_waits() -> int:
         silent_first_node.clear()
-        if protocol == "amqp":
-            await (await open_connection(str(url), name="test", timeout_seconds=5)).close()
-        else:
-            await management.Management(str(url), "/").version()
+        await (await open_connection(str(url), name="test", timeout_seconds=5)).close()
         return silent_first_node.count(SILENT_ADDRESS)
 
     with dropping_packets(url.port):

@@ -27,6 +27,7 @@ class TokenServer:
     forms: list = field(default_factory=list)
     expires_in: object = 3599
     answer: tuple | None = None
+    missing_bytes: int = 0
 
     async def serve(self, reader, writer):
         head = (await reader.readuntil(b"\r\n\r\n")).decode().lower()
@@ -39,7 +40,8 @@ class TokenServer:
             {"token_type": "Bearer", "expires_in": self.expires_in, "access_token": token},
         )
         text = json.dumps(body)
-        writer.write(f"HTTP/1.1 {status} X\r\nContent-Length: {len(text)}\r\nConnection: close\r\n\r\n{text}".encode())
+        length = len(text) + self.missing_bytes
+        writer.write(f"HTTP/1.1 {status} X\r\nContent-Length: {length}\r\nConnection: close\r\n\r\n{text}".encode())
         writer.close()
         await writer.wait_closed()
 
@@ -73,6 +75,12 @@ async def test_connections_share_a_token_until_the_mail_server_refuses_it(server
     tokens.sink.tokens = set()
     assert isinstance(await transport.probe(), ServerMisconfigured)
     assert await transport.probe() is None
+
+
+async def test_a_token_that_is_cut_off_is_requested_again_later(servers):
+    tokens, transport = servers
+    tokens.missing_bytes = 900
+    assert await transport.probe() == Temporary(None, "the token server cannot be reached")
 
 
 async def test_an_expired_token_is_not_used(servers):

@@ -1,29 +1,20 @@
-"""A client for RabbitMQ's management API. ``BrokerAway`` means that it is temporarily unavailable.
-
-Each request uses a new connection in a thread. ``http.client`` follows no redirects and ignores proxy variables, so the password
-goes only to the configured host.
-"""
+"""A client for RabbitMQ's management API. ``BrokerAway`` means that it is temporarily unavailable."""
 
 from __future__ import annotations
 
-import asyncio
-import base64
-import http.client
 import json
-import socket
-import ssl
 from collections.abc import Mapping
-from contextlib import closing, suppress
 from dataclasses import dataclass, field
 from typing import TypeVar
-from urllib.parse import quote, unquote, urlsplit
+from urllib.parse import SplitResult, quote, unquote, urlsplit
 
+import httpx2
 from pydantic import JsonValue, TypeAdapter, ValidationError
 from tenacity import stop_after_attempt
 
 from messages.errors import BrokerAway, Misconfigured
-from messages.tls import current_client_context, explain_certificate_error
-from workers.broker import silent_nodes
+from messages.http_client import create_direct_client
+from messages.tls import explain_certificate_error
 from workers.broker.snapshot import (
     COUNTS,
     Alarm,
@@ -41,10 +32,6 @@ from workers.broker.topology import Binding, Policy, Version
 from workers.infrastructure.retry import retrying
 
 TIMEOUT_SECONDS = 10.0
-_CONNECT_SECONDS = 3.5
-"""How long to wait for a node if another one can be tried. That is enough for TCP to repeat a lost packet twice."""
-ANSWER_BYTES_MAX = 64 * 1024 * 1024
-"""More than any virtual host of the workers can list."""
 ATTEMPTS_MAX = 7
 """The API answers with 5xx for about a second while a virtual host is created or removed, and for several seconds after
 RabbitMQ 4 has started on a busy machine. The pauses between seven attempts add up to about 11 seconds."""
@@ -187,7 +174,7 @@ class Management:
     async def alarms(self) -> tuple[Alarm, ...] | None:
         """Return the current memory and disk alarms of the whole cluster."""
         try:
-            answer = await self.ask("GET", "health/checks/alarms", also_ok=(503,))
+            answer = await self.ask("GET", "health/checks/alarms")
         except MayNotLook:
             return None
         return _parse_response(TypeAdapter(_Alarms), answer).alarms
@@ -243,75 +230,48 @@ class Management:
         self, method: str, path: str, body: Mapping[str, object] | None, also_ok: tuple[int, ...]
     ) -> bytes:
         try:
-            status, response = await asyncio.to_thread(self._send_request, method, path, body)
-        except ssl.SSLCertVerificationError as error:
-            raise Misconfigured(
-                f"This machine does not trust the management API's certificate: {explain_certificate_error(error)}. "
-                "To use your own certificate authority, set SSL_CERT_FILE."
-            ) from error
-        except (OSError, http.client.HTTPException) as error:
+            response = await self._send_request(method, path, body)
+        except (OSError, httpx2.HTTPError) as error:
+            if cause := explain_certificate_error(error):
+                raise Misconfigured(
+                    f"This machine does not trust the management API's certificate: {cause}. "
+                    "To use your own certificate authority, set SSL_CERT_FILE."
+                ) from error
             raise BrokerAway(_describe_silence(self.url, error)) from error
-        if status in also_ok or 200 <= status < 300:
-            return response
-        raise _build_status_error(status, method, path, response)
+        if response.is_success or response.status_code in also_ok or _reports_alarms(response):
+            return response.content
+        raise _build_status_error(response.status_code, method, path, response.content)
 
-    def _send_request(self, method: str, path: str, body: Mapping[str, object] | None) -> tuple[int, bytes]:
-        """Send one request and wait for the whole answer. Blocks the calling thread."""
+    async def _send_request(self, method: str, path: str, body: Mapping[str, object] | None) -> httpx2.Response:
         url = urlsplit(self.url)
-        connection = _create_connection(url.scheme, url.hostname or "", url.port, self.timeout_seconds)
-        login = f"{unquote(url.username or 'guest')}:{unquote(url.password or 'guest')}"
-        headers = {
-            "Authorization": "Basic " + base64.b64encode(login.encode()).decode(),
-            "Content-Type": "application/json",
-        }
-        with closing(connection):
-            connection.request(
-                method,
-                f"{url.path.rstrip('/')}/api/{path}",
-                json.dumps(body) if body is not None else None,
-                headers,
+        if url.scheme not in _DEFAULT_PORTS:
+            raise Misconfigured("PMP_MANAGEMENT_URL must begin with http:// or https://.")
+        login = unquote(url.username or "guest"), unquote(url.password or "guest")
+        api_url = f"{url.scheme}://{_format_address(url)}{url.path.rstrip('/')}/api/{path}"
+        async with create_direct_client(self.timeout_seconds) as client:
+            return await client.request(
+                method, api_url, json=body, auth=login, headers={"Content-Type": "application/json"}
             )
-            response = connection.getresponse()
-            return response.status, response.read(ANSWER_BYTES_MAX)
+
+
+def _format_address(url: SplitResult) -> str:
+    """Return the host and the port, without the login."""
+    address = url.netloc.rpartition("@")[2]
+    return address if url.port else f"{address.removesuffix(':')}:{_DEFAULT_PORTS[url.scheme]}"
+
+
+def _reports_alarms(response: httpx2.Response) -> bool:
+    """Return whether this is RabbitMQ's list of alarms. It has the same status as the error page of a load balancer."""
+    return response.status_code == 503 and b'"alarms":' in response.content
 
 
 def _describe_silence(management_url: str, error: Exception) -> str:
     """Return the error text for an API that does not respond. It names the port that was tried, but not the login."""
     url = urlsplit(management_url)
-    address = url.netloc.rpartition("@")[2]
     advice = ""
     if url.port is None:
-        address += f":{_DEFAULT_PORTS[url.scheme]}"
         advice = " PMP_MANAGEMENT_URL names no port. If your provider uses the usual port of HTTPS, add :443."
-    return f"The management API is not responding at {address} ({type(error).__name__}).{advice}"
-
-
-def _create_connection(scheme: str, host: str, port: int | None, timeout_seconds: float) -> http.client.HTTPConnection:
-    """Return an open connection. ``http.client`` itself would wait for a silent node again in every request."""
-    match scheme:
-        case "http":
-            connection = http.client.HTTPConnection(host, port or _DEFAULT_PORTS[scheme])
-            connection.sock = _connect_to_any_node(host, connection.port, timeout_seconds)
-        case "https":
-            context = current_client_context()
-            connection = http.client.HTTPSConnection(host, port or _DEFAULT_PORTS[scheme], context=context)
-            plain_socket = _connect_to_any_node(host, connection.port, timeout_seconds)
-            connection.sock = context.wrap_socket(plain_socket, server_hostname=host)
-        case _:
-            raise Misconfigured("PMP_MANAGEMENT_URL must begin with http:// or https://.")
-    return connection
-
-
-def _connect_to_any_node(host: str, port: int, timeout_seconds: float) -> socket.socket:
-    """Connect to the first address of the host that answers. Those that were recently silent come last."""
-    addresses = [str(address[0]) for *_, address in socket.getaddrinfo(host, port, type=socket.SOCK_STREAM)]
-    *first_addresses, last_address = sorted(addresses, key=silent_nodes.was_silent)
-    for address in first_addresses:
-        with suppress(OSError), silent_nodes.watching(address):
-            connected = socket.create_connection((address, port), min(_CONNECT_SECONDS, timeout_seconds))
-            connected.settimeout(timeout_seconds)
-            return connected
-    return socket.create_connection((last_address, port), timeout_seconds)
+    return f"The management API is not responding at {_format_address(url)} ({type(error).__name__}).{advice}"
 
 
 def _build_status_error(status: int, method: str, path: str, response: bytes) -> Misconfigured | BrokerAway:
@@ -361,7 +321,7 @@ def _parse_response(adapter: TypeAdapter[T], response: bytes) -> T:
         return adapter.validate_json(response)
     except ValidationError as error:
         locations = [issue["loc"] for issue in error.errors()[:3]]
-        fields = ", ".join(".".join(map(str, location)) for location in locations)
+        fields = ", ".join(".".join(map(str, location)) for location in locations) or "it has another format"
         raise Misconfigured(
             f"The server at PMP_MANAGEMENT_URL did not return a valid RabbitMQ response: {fields}."
         ) from None

@@ -201,6 +201,6 @@ def _find_settings_problem(settings: Settings) -> str | None:
     is_local_only = is_loopback(settings.portal_listen) and is_loopback(url.netloc)
     if not is_local_only and not settings.programme.second_factor_required:
         return "The portal is reachable from other machines, so PMP_PROGRAMME__SECOND_FACTOR_REQUIRED must be true."
-    if settings.portal_ehrs and not (find_spec("authlib") and find_spec("httpx2")):
+    if settings.portal_ehrs and not find_spec("authlib"):
         return "PMP_PORTAL_EHRS requires additional libraries. In a clone of this project, run: pip install '.[oidc]'."
     return None

@@ -10,19 +10,20 @@ from contextlib import contextmanager
 
 import pytest
 
-from messages.errors import BrokerAway, PmpError
+from messages.errors import BrokerAway, Misconfigured, PmpError
 from workers.broker import management
 from workers.broker.management import Management
 
 
 @contextmanager
-def answering(*statuses: int, body: bytes = b"{}") -> Iterator[str]:
+def answering(*statuses: int, body: bytes = b"{}", missing_bytes: int = 0) -> Iterator[str]:
     """An API that answers each request with the next status, and the last one for ever."""
     left = list(statuses)
 
     class Api(http.server.BaseHTTPRequestHandler):
         def do_GET(self) -> None:
             self.send_response(left.pop(0) if len(left) > 1 else left[0])
+            self.send_header("Content-Length", str(len(body) + missing_bytes))
             self.end_headers()
             self.wfile.write(body)
 
@@ -69,3 +70,25 @@ async def test_an_api_that_stays_broken_is_away() -> None:
 async def test_an_error_shows_the_reason_in_any_form(status, response, expected) -> None:
     with answering(status, body=json.dumps(response).encode()) as url, pytest.raises(PmpError, match=expected):
         await Management(url, "/").ask("GET", "queues")
+
+
+async def test_a_response_that_is_cut_off_is_no_wrong_setting() -> None:
+    with answering(200, body=b'{"rabbitmq_', missing_bytes=900) as url, pytest.raises(BrokerAway):
+        await Management(url, "/").version()
+
+
+async def test_a_complete_response_of_another_server_is_a_wrong_setting() -> None:
+    with answering(200, body=b"<html></html>") as url, pytest.raises(Misconfigured, match="has another format"):
+        await Management(url, "/").version()
+
+
+@pytest.mark.parametrize("page", [b"<html>No server is available.</html>", b'{"message": "Unavailable"}', b""])
+async def test_the_error_page_of_a_load_balancer_says_nothing_about_alarms(page) -> None:
+    with answering(503, body=page) as url, pytest.raises(BrokerAway, match="503"):
+        await Management(url, "/").alarms()
+
+
+async def test_alarms_come_with_the_status_of_an_error() -> None:
+    body = b'{"status":"failed","alarms":[{"node":"rabbit@mq","resource":"disk"}]}'
+    with answering(503, body=body) as url:
+        assert [alarm.resource for alarm in await Management(url, "/").alarms()] == ["disk"]
