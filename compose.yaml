@@ -37,6 +37,7 @@ services:
       PMP_UNVERIFIED_HOSTS: '["rabbitmq", "postgres"]'
       PMP_PUBLISHERS: '{"pmp": ["*", "import.*"]}'
       PMP_SPEAKS_FOR: '{"pmp": ["applicants", "account_holders", "supervisors", "administrators"]}'
+      PMP_TRANSPORT: folder
       PMP_ADMINISTRATORS: '["administrator@example.org"]'
       PMP_SEALING_KEYS: '{"k1": "${SEALING_KEY:?}"}'
       PMP_AUDIT_KEY: ${AUDIT_KEY:?}

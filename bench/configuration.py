@@ -11,6 +11,8 @@ from typing import Any
 
 _EXAMPLE_THRESHOLD = re.compile(r"^# (?=(?:programme\.)?alert_\w+ = )", re.MULTILINE)
 AUDIT_KEYS = {"bench": base64.b64encode(bytes(range(32, 64))).decode()}
+SEALING_KEY = bytes(range(32))
+SEALING_KEYS = {"bench": base64.b64encode(SEALING_KEY).decode()}
 
 
 def read_programme(checkout: Path) -> dict[str, Any]:
@@ -25,7 +27,6 @@ def build_installed_variables(checkout: Path) -> dict[str, str]:
     return programme | {
         "PMP_ADMINISTRATORS": json.dumps(settings["administrators"]),
         "PMP_OPERATORS_ON_CALL": json.dumps(settings["operators_on_call"]),
-        "PMP_AUDIT_KEYS": json.dumps(AUDIT_KEYS),
     }
 
 

@@ -249,8 +249,7 @@ async def _store_reviews(site: SearchedSite) -> dict[int, bytes]:
 async def _store_files(site: SearchedSite, files: dict[int, bytes]) -> None:
     """Store the files, and check that each of their records was accepted."""
     with ThreadPoolExecutor(2) as threads:
-        audit_keys = AUDIT_KEYS if site.stage.has_installed_features else {}
-        settings = load_settings(publishers={"bench": ("dispensation.*",)}, audit_keys=audit_keys)
+        settings = load_settings(publishers={"bench": ("dispensation.*",)}, audit_keys=AUDIT_KEYS)
         processor = build_processor(settings, site.store, threads)
         for file, body in files.items():
             await processor.process(

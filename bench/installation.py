@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import base64
 import json
 import shutil
 import tempfile
@@ -17,6 +16,7 @@ from uuid import uuid4
 import asyncpg
 
 from bench import usage
+from bench.configuration import SEALING_KEY, SEALING_KEYS
 from bench.load import FILE_KIND, FILE_QUEUE, file_body, fill, user
 from bench.stage import Process, Stage
 from handlers.secrets import Vault
@@ -31,8 +31,7 @@ from workers.factory import now, open_store
 from workers.local.private import run_private_server
 from workers.settings import load_settings
 
-_KEY: Final = bytes(range(32))
-VAULT: Final = Vault({"bench": _KEY})
+VAULT: Final = Vault({"bench": SEALING_KEY})
 PASSWORD: Final = "Plain-Bench-Horse-7"
 CORNER_PHARMACY: Final = "corner-pharmacy"
 """A second sender of files."""
@@ -198,14 +197,10 @@ async def new_store(stage: Stage, server: str | None, original: str = "") -> Asy
 
 
 def build_site_settings(stage: Stage) -> dict[str, str]:
-    """Return the senders and the keys of an installation."""
-    senders, keys = (
-        (user(stage.amqp_url), CORNER_PHARMACY, *GATEWAYS),
-        json.dumps({"bench": base64.b64encode(_KEY).decode()}),
-    )
+    """Return the senders and the report key of an installation."""
+    senders = (user(stage.amqp_url), CORNER_PHARMACY, *GATEWAYS)
     return {
         "PMP_PUBLISHERS": json.dumps(dict.fromkeys(senders, ("*", "import.*"))),
         "PMP_SPEAKS_FOR": json.dumps(dict.fromkeys(senders, GROUPS)),
-        "PMP_SEALING_KEYS": keys,
-        "PMP_REPORT_KEYS": keys,
+        "PMP_REPORT_KEYS": json.dumps(SEALING_KEYS),
     }

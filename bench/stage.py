@@ -18,7 +18,7 @@ from uuid import uuid4
 
 import aio_pika
 
-from bench.configuration import build_installed_variables
+from bench.configuration import AUDIT_KEYS, SEALING_KEYS, build_installed_variables
 from bench.load import user
 from messages.errors import Misconfigured
 from messages.message import GROUPS
@@ -96,6 +96,7 @@ class Stage:
             "PMP_AMQP_URL": self.amqp_url, "PMP_MANAGEMENT_URL": self.management_url, "PMP_STORE": str(store),
             "PMP_PUBLISHERS": json.dumps({user(self.amqp_url): ["*", "import.*"]}),
             "PMP_SPEAKS_FOR": json.dumps({user(self.amqp_url): GROUPS}),
+            "PMP_AUDIT_KEYS": json.dumps(AUDIT_KEYS), "PMP_SEALING_KEYS": json.dumps(SEALING_KEYS),
             "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",
             "PMP_MAIL_FOLDER": str(self.folder / "mail"), "PYTHONPATH": str(self.checkout),
         }  # fmt: skip

@@ -1,6 +1,7 @@
 """A process that cannot do its job exits with code 78 and the cause, instead of reporting that it is ready."""
 
 import errno
+import json
 import os
 import tempfile
 
@@ -8,6 +9,7 @@ import pytest
 
 from messages.errors import Misconfigured, Transient
 from tests.helpers.ports import free_port
+from tests.helpers.site import AUDIT_KEYS, SEALING_KEY
 from workers.cli import main
 from workers.infrastructure.temporary_files import open_temporary_file, refuse_unusable_temporary_folder
 from workers.settings import load_settings
@@ -24,6 +26,9 @@ def _site(tmp_path, monkeypatch):
         monkeypatch.delenv(name)
     monkeypatch.setenv("PMP_STORE", str(tmp_path / "pmp.db"))
     monkeypatch.setenv("PMP_AMQP_URL", f"amqp://pmp:made-up@127.0.0.1:{port}/pmp")
+    monkeypatch.setenv("PMP_AUDIT_KEYS", json.dumps(AUDIT_KEYS))
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": SEALING_KEY}))
+    monkeypatch.setenv("PMP_TRANSPORT", "folder")
     monkeypatch.setenv("PMP_DRUG_DIRECTORY_URL", f"http://127.0.0.1:{port}/ndctext.zip")
 
 

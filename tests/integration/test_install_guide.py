@@ -56,6 +56,7 @@ def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
         "pmp:CHANGE-ME@127.0.0.1:15672": f"{own}:{password}@{management.hostname}:{management.port}",
         "\npmp = ": f"\n{own} = ",
         "\nportal = ": f"\n{portal} = ",
+        'transport = "smtp"': 'transport = "folder"',
         "/var/lib/pmp": str(data),
         "@AUDIT_KEY@": secrets.token_hex(16),
         "@SEALING_KEY@": SEALING_KEY,

@@ -10,11 +10,11 @@ import pytest
 from store.statements import migrations
 from tests.conformance.change import change
 from tests.helpers.every_row import every_row
-from tests.unit.workers.cli.conftest import pmp, site
+from tests.unit.workers.cli.conftest import pmp, site, site_keys
 
 pytestmark = pytest.mark.long
 
-__all__ = ["pmp", "site"]
+__all__ = ["pmp", "site", "site_keys"]
 
 LAST_MIGRATIONS = {"73ce432": "0016_troubles", "0.1.0": "0063_cheaper_new_rows"}
 COMMANDS = (
@@ -66,6 +66,7 @@ def test_an_older_store_is_copied_as_it_is(site, pmp, release):
     assert asyncio.run(every_row("copy.db")) == asyncio.run(every_row(str(site))) == before
 
 
+@pytest.mark.usefixtures("site_keys")
 def test_a_store_that_needs_a_later_release_is_refused(where, pmp, monkeypatch):
     monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.9.0")
     assert pmp("migrate")[0] == 0

@@ -18,6 +18,7 @@ from workers.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_store
 from workers.local.portal_user import PORTAL_USER, with_portal_user
 from workers.local.private import write_owner_only_file
 from workers.settings import Settings
+from workers.settings.required import with_local_transport
 
 LOCAL = Path(".local")
 SITE_FILE = "env"
@@ -40,7 +41,7 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
     except PermissionError:  # The folder is another user's, as when `sudo pmp` runs in a home folder.
         return settings
     if _uses_site_broker(settings, variables):
-        settings = _with_site_broker(settings, variables)
+        settings = with_local_transport(_with_site_broker(settings, variables))
         if "PORTAL_KINDS" in variables:
             settings = _with_site_portal(settings, variables, is_portal=is_portal)
     return _with_site_keys(settings, local)

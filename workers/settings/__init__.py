@@ -16,8 +16,8 @@ Read the main modules in this order:
 
 1. ``model.py`` has the fields, and ``web.py`` and ``ehrs.py`` have those of the optional servers.
 2. ``sources.py`` reads the environment and the file, and ``image.py`` adds the container image's defaults.
-3. ``names.py`` explains a wrong name, ``verified_tls.py`` rejects unverified connections, and ``warnings.py`` and
-   ``overrides.py`` have the warnings.
+3. ``names.py`` explains a wrong name, ``verified_tls.py`` rejects unverified connections, ``required.py`` says what a
+   process needs to start, and ``warnings.py`` and ``overrides.py`` have the warnings.
 4. ``descriptions.py`` formats the settings for `pmp settings` and the manual, without secrets.
 """
 

@@ -13,6 +13,7 @@ from notifier.address import normalize_mailbox
 from workers.settings.model import Settings
 from workers.settings.names import warn_of_ignored_names
 from workers.settings.overrides import list_database_warnings, list_mail_folder_warnings, warn_of_merged_tables
+from workers.settings.required import find_transport_problem, with_local_transport
 from workers.settings.sources import read_file, settings_file
 
 _EXAMPLE_DOMAINS = ("example.org", "example.com", "example.net")  # RFC 2606: addresses for examples
@@ -28,6 +29,7 @@ def list_warnings(settings: Settings) -> list[str]:
         *list_mail_folder_warnings(),
         *warn_of_merged_tables(),
         *_audit_warnings(settings),
+        *_transport_warnings(settings),
         *_address_warnings(settings),
         *_inbox_warnings(settings),
     ]
@@ -52,6 +54,12 @@ def _audit_warnings(settings: Settings) -> Iterator[str]:
     current_key = settings.keys_of_audit().first
     if not current_key:
         yield "PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole audit trail (rule 60)."
+
+
+def _transport_warnings(settings: Settings) -> Iterator[str]:
+    """Warn that a relay will not start. A site without a broker is a local one, which needs no mail settings."""
+    if problem := find_transport_problem(settings if settings.amqp_url else with_local_transport(settings)):
+        yield problem
 
 
 def _address_warnings(settings: Settings) -> Iterator[str]:

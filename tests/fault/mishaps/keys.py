@@ -76,7 +76,7 @@ MISHAPS = (
     Mishap(
         "the audit key is lost",
         _stopped_with(PMP_AUDIT_KEYS={}),
-        Refusal("uses the key a1, which is not in PMP_AUDIT_KEYS"),
+        Refusal("No audit key is set. If this site had one, restore it."),
         repair=_stopped_with(),
         before=_used_site,
     ),

@@ -22,7 +22,7 @@ TUTORIAL = ROOT / "docs" / "adding-a-message.md"  # Its examples are no settings
 MANUAL = "\n".join(page.read_text() for page in sorted((ROOT / "docs").rglob("*.md")) if page != TUTORIAL)
 BLOCKS = re.findall(r"^```toml\n(.*?)^```", MANUAL, re.DOTALL | re.MULTILINE)
 LINES = sorted(set(re.findall(r"`([a-z_]+(?:\.[a-z_]+)* = [^`]+)`", MANUAL)))
-ALREADY_SET = {"administrators", "amqp_url", "management_url", "store", "sealing_keys"}
+ALREADY_SET = {"administrators", "amqp_url", "management_url", "store", "sealing_keys", "transport"}
 """The installed file has these. The manual says to change their values."""
 FILES_BY_TABLE = {"portal_ehrs": "portal.toml", "sftp_clients": "sftp.toml"}
 

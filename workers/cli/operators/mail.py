@@ -31,6 +31,7 @@ from workers.cli.output import format_stored_timestamp, print_json, print_line, 
 from workers.command_support.files import open_for_writing
 from workers.command_support.terminal import print_notice
 from workers.factory import build_renderer, build_transport, now
+from workers.settings.required import refuse_missing_transport
 
 app = App(name="mail", help="Read the emails in the mail folder, preview email templates, and manage bounces.")
 app.command(bounce)
@@ -139,9 +140,10 @@ async def test(
 ) -> None:
     """Send a test email through the outbox, like any other email. Run `pmp outbox list --all` to see the result.
 
-    Exit code 78: the mail server rejected the login, and nothing was sent.
+    Exit code 78: no transport is set, or the mail server rejected the login. Nothing was sent.
     """
     settings = load_site_settings()
+    refuse_missing_transport(settings)
     sent_at = now()
     local_time_text = format_local_datetime(sent_at, settings.programme)
     email = OutgoingMessage(
@@ -163,7 +165,8 @@ async def test(
     if json:
         print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
-    print_line("The test email is in the outbox. If a relay is running, it will be sent within seconds.")
+    result = "sent within seconds" if settings.transport == "smtp" else f"only written to {settings.mail_folder}"
+    print_line(f"The test email is in the outbox. If a relay is running, it will be {result}.")
 
 
 @app.command

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -9,6 +10,7 @@ from pathlib import Path
 import pytest
 import structlog
 
+from tests.helpers.site import AUDIT_KEYS, SEALING_KEY
 from tests.unit.workers.cli.filled_store import Pmp, fill, in_store
 from workers.cli import main
 
@@ -25,6 +27,13 @@ def site(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Iterator[Path]:
     monkeypatch.setattr("workers.scheduler.scheduler.log", structlog.get_logger("pmp.scheduler"))
     yield tmp_path / "pmp.db"
     structlog.reset_defaults()
+
+
+@pytest.fixture
+def site_keys(site: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Give the site the keys without which no process starts."""
+    monkeypatch.setenv("PMP_AUDIT_KEYS", json.dumps(AUDIT_KEYS))
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps({"k1": SEALING_KEY}))
 
 
 @pytest.fixture

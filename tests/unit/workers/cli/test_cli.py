@@ -241,6 +241,7 @@ def test_a_locked_store_is_69(store: Path, pmp: Pmp, monkeypatch: pytest.MonkeyP
     assert rows(store, "SELECT state FROM dead_letters WHERE no = 1") == [("open",)]
 
 
+@pytest.mark.usefixtures("site_keys")
 def test_a_process_that_never_gets_its_store_is_69(store: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:
     """Its last sentence says what it waited for, how long, and which setting decides."""
     monkeypatch.setattr("store.engines.sqlite._BUSY_SECONDS", 0.02)

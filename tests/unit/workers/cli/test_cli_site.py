@@ -236,6 +236,7 @@ def test_every_notice_is_listed(site: Path, pmp: Pmp) -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize("argv", [("relay",), ("run",), ("doctor",), ("mail", "templates")])
+@pytest.mark.usefixtures("site_keys")
 def test_a_wrong_template_of_the_site_is_told_before_anything_begins(
     site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch, argv: tuple[str, ...]
 ) -> None:

@@ -138,12 +138,14 @@ async def _open_account_of_school_nurse(path):
 
 
 @pytest.mark.long
-def test_a_missing_role_stops_the_start_but_not_the_doctor_or_a_backup(site, pmp, examine):
+@pytest.mark.usefixtures("site_keys")
+def test_a_missing_role_stops_the_start_but_not_the_doctor_or_a_backup(site, pmp, examine, monkeypatch):
     asyncio.run(_open_account_of_school_nurse(site))
     write_files(roles='[role]\n"Nurse" = "pharmacist"')
 
     code, _, err = pmp("scheduler")
     assert (code, '"School Nurse"' in " ".join(err.split())) == (78, True)
+    monkeypatch.delenv("PMP_SEALING_KEYS")  # With a key, the doctor would also report the unreachable journal.
     assert pmp("backup", "copy.db")[0] == 0
     assert "School Nurse" in pmp("doctor")[2]  # It has no broker yet.
     code, (finding,) = examine()
