@@ -13,17 +13,16 @@ from itertools import combinations, permutations
 from pathlib import Path
 from typing import NamedTuple, TypeVar
 
-from handlers.history.search import LISTED_MAX
-from handlers.names import sound_of
-from handlers.patient_keys import use_secret
-
+from bench.matching_model import comparison, count_absent
 from bench.matching_people import STRANGER, Record, Seen, read, records_in, stranger, write
 from bench.matching_site import key_of, new_site
-from bench.matching_versions import comparison, count_absent
+from handlers.patients.candidates import LISTED_MAX
+from handlers.patients.keys import use_secret
+from handlers.patients.names import encode_sound
 
 Pair = tuple[Record, Record]
 _T = TypeVar("_T")
-_sound = cache(sound_of)
+_sound = cache(encode_sound)
 
 
 class Figure(NamedTuple):

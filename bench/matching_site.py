@@ -1,7 +1,4 @@
-"""Bring the records of the matching benchmark through the product, and note what it makes of them.
-
-This module also runs on release 0.4.0, so it uses the import paths of that release.
-"""
+"""Bring the records of the matching benchmark through the product, and note what it makes of them."""
 
 from __future__ import annotations
 
@@ -16,20 +13,18 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from handlers.history.search import Search
-from handlers.names import sound_of
-from handlers.patient_keys import KEY_DIGITS, Person, patient_key
-from messages.identifiers import dea_is_valid
-from workers.scheduling.projection import TreatmentsProjection
-
 from bench.matching_people import Record, Seen
 from handlers.outcomes import Done
-from handlers.reviews.projection import numbers_of
+from handlers.patients.keys import KEY_DIGITS, Person, patient_key
+from handlers.patients.names import encode_sound
+from handlers.patients.search import Search
+from handlers.reviews.projection import build_policy_fingerprint
 from messages.dispensation import DispensationFileSubmitted
 from messages.history import Criteria
 from messages.history_report import HistoryAnswer
+from messages.values.identifiers import dea_is_valid
 from store.contract import Transaction
-from store.history import identities
+from store.patients import identities
 from store.reviews import treatments
 from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.databases import change, rows, sqlite_store
@@ -37,6 +32,7 @@ from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, OPIOID, know_drugs
 from workers.factory import use_patient_secret
+from workers.scheduler.projection import TreatmentsProjection
 
 _FILE_RECORDS: Final = 5000
 _DAY: Final = f"{NOW - timedelta(days=1):%Y%m%d}"
@@ -71,16 +67,18 @@ class MatchingSite:
         store = self.office.store
         await self._submit(records)
         await self.office.read_all()
-        while forms := await store.read(partial(identities.not_compared, most=_FILE_RECORDS)):
-            sounds = {one: sound_of(one.last_name) or "-" for one in forms}
-            await store.write(partial(identities.note_compared, sounds=sounds))
+        while forms := await store.read(partial(identities.load_uncompared, limit=_FILE_RECORDS)):
+            sounds = {one: encode_sound(one.last_name) or "-" for one in forms}
+            await store.write(partial(identities.mark_compared, sounds=sounds))
         await self._project()
 
     async def add(self, records: Sequence[Record], *, has_alerts: bool = False) -> None:
         """Store records, and run the projection until it is idle."""
         if has_alerts:
             self.office.programme = _ALERTING
-            await self.office.store.write(lambda tx: treatments.count_by(tx, numbers_of(_ALERTING.policy)))
+            await self.office.store.write(
+                lambda tx: treatments.save_policy_fingerprint(tx, build_policy_fingerprint(_ALERTING.policy))
+            )
         await self._submit(records)
         await self._project()
 
@@ -183,7 +181,7 @@ def _seen_in(answer: HistoryAnswer) -> Seen:
     report = answer.report
     assert report is not None, answer.outcome
     similar = (report.patient and report.patient.similar) or ()
-    likeness = {one.town: getattr(one, "likeness", None) for one in similar}  # 0.4.0 has none
+    likeness = {one.town: one.likeness for one in similar}
     has_caution = any(one.code == "similar_persons" for one in report.cautions)
     return Seen(
         joined=frozenset(one.prescription_number for one in report.fills),

@@ -16,7 +16,7 @@ from bench.histories import SearchedSite
 from bench.stage import Stage
 from handlers.lists.word_patterns import word_patterns
 from store.contract import Transaction, is_postgres
-from store.history import fills, requests
+from store.history import fills_by_prescriber, requests
 from tests.helpers.databases import change
 from tests.helpers.postgres import postgres_server
 from tests.helpers.records import NOW, bring, record
@@ -90,7 +90,9 @@ async def _load(site: SearchedSite, factor: int) -> None:
 async def _own_fills(tx: Transaction) -> Sized:
     """Read up to today, because the user's fills have fixed dates, and the others' are of the last year."""
     from_on = NOW.date() - timedelta(days=90)
-    return (await fills.load_by_prescriber(tx, {"AS1234563"}, from_on=from_on, to_on=now().date(), limit=2001)).rows
+    return (
+        await fills_by_prescriber.load_by_prescriber(tx, {"AS1234563"}, from_on=from_on, to_on=now().date(), limit=2001)
+    ).rows
 
 
 async def _nobody_by_name(tx: Transaction) -> Sized:

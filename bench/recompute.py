@@ -1,6 +1,6 @@
 """Time the recomputations on PostgreSQL: ``python -P bench/recompute.py PRODUCT_FILE RESULT_FILE``.
 
-This file also runs on the code of another version, so it uses only names that release 0.11.0 has.
+This file also runs on the code of another version, so it uses only names that 0.16.0 has.
 """
 
 from __future__ import annotations

@@ -1,7 +1,7 @@
 """Compare the CPU time of building a patient report with an earlier release's: ``python -m bench.report_cost ITS_CHECKOUT``.
 
 The versions take turns on the same database, and PostgreSQL's own time counts too. This file also runs on the other version's
-code, so its top level imports only names that release 0.11.0 has.
+code, so its top level imports only names that 0.16.0 has.
 """
 
 from __future__ import annotations
@@ -18,9 +18,8 @@ from datetime import timedelta
 from pathlib import Path
 from statistics import median
 
-from handlers.history.report import ReportRequest, build_report  # Every release has this path.
-
 from bench.installation import SESSIONS
+from handlers.history.contents.report import ReportRequest, build_report  # Every release has this path.
 from handlers.secrets import held_messages
 from messages.dispensation import DispensationFileUploaded
 from messages.dispenser import DispenserRegistered

@@ -9,7 +9,6 @@ import asyncio
 import random
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, datetime, timedelta
-from functools import partial
 from itertools import islice
 from typing import Final
 
@@ -19,13 +18,14 @@ from handlers.patients.names import encode_name_sounds, encode_sound
 from handlers.program.policy import Policy
 from handlers.reviews.treatments import apply_reviews, build_course, join_courses
 from messages.envelope import Envelope
-from store.contract import Store, Transaction, Value
+from store.contract import Store, Transaction, Value, format_db_timestamp
 from store.dispensing import drugs
 from store.dispensing.drugs import Composition, Drug
+from store.dispensing.program_numbers import request_check_of_programs
 from store.messaging import inbox
 from store.reviews import reviews
 from store.reviews.reviews import Numbers
-from store.reviews.treatments import PatientRecord, to_month_number
+from store.reviews.treatments import PatientRecord, request_recount, to_month_number
 from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.databases import change
 
@@ -177,7 +177,10 @@ async def add_reviews(tx: Transaction, file: int, records: int, now: datetime, p
 
 async def add_drugs(store: Store, now: datetime) -> None:
     """Store the drugs of the state."""
-    await store.write(partial(drugs.put_all, drugs=_DRUGS, now=now))
+    entries = [drugs.encode_entry(drugs.DrugEntry(drug, "operator", format_db_timestamp(now))) for drug in _DRUGS]
+    await store.write(lambda tx: tx.insert_all("drugs.put", entries))
+    await store.write(request_recount)
+    await store.write(request_check_of_programs)
 
 
 async def add_people(store: Store, numbers: range, today: date, *, is_reviewed: bool = False) -> None:

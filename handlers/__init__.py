@@ -38,5 +38,3 @@ In all folders, "rule 82" cites docs/rules.md, and "check R21" cites the checks 
 A name that ends in "_on" is a date, and one that ends in "_at" is a time. ``seq`` is a message's number in the order of arrival.
 docs/glossary.md explains the terms of the field, such as NPI.
 """
-
-from messages import _import_hook  # noqa: F401 - keeps the old names of moved code importable

@@ -3,5 +3,3 @@
 A name such as "credentials.put" refers to the statement ``put`` in ``store/sql/credentials.sql``. ``seq`` is always a
 message's sequence number in the inbox, and ``no`` is a row number. ``schema.sql`` shows every table as it is today.
 """
-
-from messages import _import_hook  # noqa: F401 - serves the import paths of earlier releases

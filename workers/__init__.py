@@ -34,5 +34,3 @@ People and other programs reach the system through these:
 
 In all folders, the ``store`` is the database, and a *site* is one installation of this system.
 """
-
-from messages import _import_hook  # noqa: F401 - keeps the old names of moved code importable

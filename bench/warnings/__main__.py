@@ -47,7 +47,7 @@ def main() -> None:
 
 
 def _arguments() -> argparse.Namespace:
-    parser = make_parser("python -m bench.warnings", __doc__, oldest_version="0.4.0")
+    parser = make_parser("python -m bench.warnings", __doc__, oldest_version="0.16.0")
     parser.add_argument("--patients", type=int, default=2000)
     parser.add_argument("--cases", type=Path, help="write each wrong case to this file, as a line of JSON")
     given = parser.parse_args()

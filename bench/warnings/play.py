@@ -1,6 +1,6 @@
 """Play a year through the handlers and the projection: ``python -P bench/warnings/play.py YEAR.json SEEN.json``.
 
-This file also runs on the code of another version, so it uses only names that 0.5.0 has. It never learns the truth.
+This file also runs on the code of another version, so it uses only names that 0.16.0 has. It never learns the truth.
 """
 
 from __future__ import annotations
@@ -14,16 +14,15 @@ from datetime import date, datetime, timedelta
 from pathlib import Path
 from typing import Any
 
-from workers.scheduling.projection import TreatmentsProjection
-
 from handlers.outcomes import Done
 from messages.dispensation import DispensationRecordsSubmitted
 from messages.dispenser import DispenserExemptionDeclared, DispenserRegistered
-from store.reviews import alerts
+from store.patients import alerts
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from workers.factory import open_store, use_patient_secret
+from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 _THRESHOLDS = {
@@ -102,7 +101,9 @@ async def _alerts(office: Office) -> list[tuple[str, str]]:
     today = office.now.date()
 
     async def told(tx: Any) -> set[str]:
-        pages = alerts.crossing_counts(tx, from_on=today, today=today + timedelta(days=1), raised_from=date(2000, 1, 1))
+        pages = alerts.page_crossing_counts(
+            tx, from_on=today, today=today + timedelta(days=1), raised_from=date(2000, 1, 1)
+        )
         return {count.prescriber async for page in pages for count in page}
 
     prescribers = await office.store.read(told)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import UTC, datetime, timedelta
 
-from messages.envelope import Envelope
+from messages.envelope import Envelope, Key
 from store.contract import Store, Transaction
 from store.messaging import dead_letters, deferred, inbox
 from store.messaging.dead_letters import Reason
@@ -24,7 +24,7 @@ def received_message(name: str = "m1", *, sender: str = "portal", body: bytes = 
     return Envelope(name, "ticket.opened", sender, body, sent_at=NOW, correlation_id="c1", reply_to="answers")
 
 
-async def claim_messages(store: Store, *envelopes: Envelope) -> dict[inbox.Key, int]:
+async def claim_messages(store: Store, *envelopes: Envelope) -> dict[Key, int]:
     """Claim messages in the inbox. Return the numbers of the new ones."""
     return await store.write(lambda tx: inbox.claim_all(tx, envelopes, NOW))
 

@@ -17,9 +17,8 @@ from handlers.context import Context
 from handlers.outcomes import Done, Refuse
 from handlers.reminders import exempt_templates, reminder_types
 from messages import answer_sealing as sealing
-from messages._legacy import events_of
 from messages.errors import Permanent
-from messages.events import SWEEP_EVENTS, events
+from messages.events import SWEEP_EVENTS, _declared_by, events
 from messages.message import collect_declared, kinds
 from messages.problems import problems
 from workers.web.specifications import build_event_schema, result_type, sealed_content
@@ -165,3 +164,8 @@ def place_of(kind):
 def _validator(event):
     schema = build_event_schema(events()[event]) | {"additionalProperties": False}
     return Draft202012Validator(schema, format_checker=Draft202012Validator.FORMAT_CHECKER)
+
+
+def events_of(kind):
+    """Return the names of the events that the handler of a message type can send."""
+    return frozenset(_declared_by(kinds()[kind]))

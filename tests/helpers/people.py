@@ -78,7 +78,9 @@ async def open_account(
         known = await registrations.get(tx, name)
         assert known is not None
         assert await registrations.decide(tx, known, "approved", now=OPENED, by="a@example.org", reason=None)
-        await accounts.open_account(tx, known, set_on=date(2025, 12, 1), expires_on=date(2030, 1, 1), now=OPENED)
+        await accounts.open_account(
+            tx, known, password_set_on=date(2025, 12, 1), expires_on=date(2030, 1, 1), now=OPENED
+        )
 
     await store.write(unit)
 

@@ -10,9 +10,9 @@ from handlers.outcomes import Done, Outcome, Refuse
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserRegistered
 from store.contract import Transaction
-from store.dispensing import drugs
 from store.dispensing.drugs import Drug
 from tests.helpers.asap_writer import Dispensing, write_transaction
+from tests.helpers.drug_table import put_drugs
 from tests.unit.handlers.bench import HandlerBench
 
 CREATED = datetime(2026, 6, 15, 10, 0, tzinfo=UTC)
@@ -93,7 +93,7 @@ async def load_drugs(bench: HandlerBench, table: Sequence[Drug] = TABLE) -> None
     """Load the table of monitored drugs."""
 
     async def unit(tx: Transaction) -> None:
-        await drugs.put_all(tx, table, now=bench.now)
+        await put_drugs(tx, table, now=bench.now)
 
     await bench.store.write(unit)
 

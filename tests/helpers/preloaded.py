@@ -14,7 +14,7 @@ for place, _ in import_module("workers.cli.commands").COMMANDS.values():
 import_module("handlers.registry").handlers()
 for engine in ("sqlite", "postgres"):
     import_module("store.statements").statements(engine)
-import_module("store.operations.effects").lasting_inserts()
+import_module("store.operations.effects").list_permanent_inserts()
 import_module("store.engines.reading")._list_writing_statements()
 import_module("handlers.sweeps").sweeps()
 import_module("handlers.program.roles").standard_roles()

@@ -19,6 +19,7 @@ from store.dispensing import drugs
 from store.dispensing.drugs import Composition, Drug
 from store.messaging import inbox
 from tests.helpers.contexts import handler_context
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.seeds import SerialNumbers
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
@@ -87,6 +88,6 @@ async def know_drugs(store: Store) -> None:
     async def unit(tx: Transaction) -> None:
         opioid = drug(OPIOID, "II", "opioid", Composition("oxycodone", "10 mg", "tablet"))
         benzodiazepine = drug(BENZODIAZEPINE[:9], "IV", "benzodiazepine", Composition("alprazolam", "0.5 mg", "tablet"))
-        await drugs.put_all(tx, [opioid, benzodiazepine], now=NOW)
+        await put_drugs(tx, [opioid, benzodiazepine], now=NOW)
 
     await store.write(unit)

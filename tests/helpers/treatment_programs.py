@@ -26,6 +26,7 @@ from store.registration import agencies
 from store.statements import migrations, split_script
 from tests.conformance.measures import quarter
 from tests.helpers.databases import change
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.pharmacy_files import dispensing, file, json_record
@@ -107,7 +108,7 @@ class Registry(SearchOffice):
 
     async def load_drug(self, drug: drugs.Drug) -> None:
         """Add a product to the drug table."""
-        await self.store.write(partial(drugs.put_all, drugs=[drug], now=self.now))
+        await self.store.write(partial(put_drugs, drugs=[drug], now=self.now))
 
     async def update_marks(self) -> None:
         """Run the job that updates the marks of stored records."""

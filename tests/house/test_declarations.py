@@ -14,12 +14,11 @@ from handlers.history.sealing import make_key, seal
 from handlers.outcomes import Defer, Done, Refuse
 from handlers.registry import handlers
 from messages import errors
-from messages._legacy import events_of
 from messages.events import SWEEP_EVENTS, events
 from messages.message import codes, collect_declared, kinds, publishes
 from messages.problems import GENERAL_TOPICS, list_refusal_codes, problems
 from messages.ticket import TicketClosed, TicketOpened
-from tests.helpers.declared import check_event, check_outcome, place_of, undeclared, watched
+from tests.helpers.declared import check_event, check_outcome, events_of, place_of, undeclared, watched
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import NOW, open_bench
 

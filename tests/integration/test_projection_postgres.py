@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from handlers._legacy import find_persons
 from handlers.history.contents.supplies import load_patient_fills
+from handlers.patients.search import Search
 from handlers.program.policy import Policy
 from messages.history import Criteria
 from store.contract import Store, Transaction
@@ -144,8 +144,8 @@ async def test_a_history_loses_no_fill_that_the_projection_reads_meanwhile(
         return found
 
     async def count_fills(tx: Transaction) -> int:
-        found = await find_persons(
-            tx, Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1))
+        found = await Search(tx).persons(
+            Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1))
         )
         history = await load_patient_fills(
             tx,

@@ -5,27 +5,15 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-import time
 from contextlib import suppress
 from pathlib import Path
 
 from tests.helpers.site import site_on, until
-from workers._legacy import new_files
 from workers.cli.senders.watch import send_new_files
 from workers.client import Publisher
 from workers.local.rabbitmq import Broker
 
 SAMPLES = Path(__file__).parents[1] / "samples" / "asap"
-
-
-def test_files_that_are_written_or_reported_are_left_alone(tmp_path: Path) -> None:
-    """A file that changed after its report is sent again."""
-    now = time.time()
-    ages = {"a.dat": 60, "b.dat": 1, "c.dat": 60, "c.dat.report.txt": 30, "d.dat": 30, "d.dat.report.txt": 60}
-    for name, age in {**ages, "e.dat.part": 60, ".hidden": 60}.items():
-        (tmp_path / name).touch()
-        os.utime(tmp_path / name, (now - age, now - age))
-    assert [file.name for file in new_files(tmp_path, now)] == ["a.dat", "d.dat"]
 
 
 async def test_each_file_is_sent_once_and_gets_its_report(

@@ -11,6 +11,7 @@ from messages.account import AccountTermsPublished
 from messages.dispensation import DispensationZeroReported
 from messages.dispenser import DispenserRegistered
 from store.dispensing import drugs
+from tests.helpers.drug_table import put_drugs
 from tests.portal.patients import BORN_ON, asking
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
@@ -268,7 +269,7 @@ async def test_a_warning_about_a_fill_names_no_file_or_software(portal, practice
 
 async def know_tramadol(portal):
     tramadol = drugs.Drug("00093005801", "Tramadol", "IV", "opioid", "over_48_hours", for_animals=True)
-    await portal.store.write(lambda tx: drugs.put_all(tx, [tramadol], now=portal.clock()))
+    await portal.store.write(lambda tx: put_drugs(tx, [tramadol], now=portal.clock()))
 
 
 async def zero_report(page, first, last):

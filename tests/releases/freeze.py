@@ -8,7 +8,6 @@ It also needs ``pg_dump``. The new folder gets only what earlier releases lack.
 
 from __future__ import annotations
 
-import ast
 import json
 import os
 import subprocess
@@ -25,7 +24,6 @@ from tests.releases.answers import answer_keys, answered
 from tests.releases.frozen import RELEASES, document, lines
 from tests.releases.migration_digests import ENGINES, digest_of
 from tests.releases.printed import printed
-from tests.releases.signatures import signature_lines
 from tests.releases.stores.copies import STORES
 from tests.releases.surface import ROOT, export_headers, public_surface
 from tests.unit.workers.cli.conftest import pmp, site
@@ -36,33 +34,6 @@ __all__ = ["answered", "bench", "pmp", "printed", "site", "threads"]
 
 HERE = Path(__file__).parent
 FOLDER = HERE / metadata.version("pmp")
-PACKAGES = ("handlers", "messages", "notifier", "store", "workers")
-
-
-def defined_in(body, *, in_class=False):
-    """Yield the names of functions, classes, methods and module constants."""
-    for node in body:
-        match node:
-            case ast.FunctionDef(name=name) | ast.AsyncFunctionDef(name=name):
-                yield name
-            case ast.ClassDef(name=name):
-                yield name
-                yield from (f"{name}.{inner}" for inner in defined_in(node.body, in_class=True))
-            case ast.Assign(targets=targets) if not in_class:
-                stored = (one for target in targets for one in ast.walk(target) if isinstance(one, ast.Name))
-                yield from (one.id for one in stored if isinstance(one.ctx, ast.Store))
-            case ast.AnnAssign(target=ast.Name(id=name), value=value) if value and not in_class:
-                yield name
-
-
-def new_imports():
-    """Yield a line for each module with new public names."""
-    known = {(module, name) for module, *names in map(str.split, lines("imports.txt")) for name in names}
-    for file in (file for package in PACKAGES for file in (ROOT / package).rglob("*.py")):
-        module = ".".join(file.relative_to(ROOT).with_suffix("").parts).removesuffix(".__init__")
-        names = dict.fromkeys(defined_in(ast.parse(file.read_text("utf-8")).body))
-        if new := [name for name in names if "._" not in f"{module}.{name}" and (module, name) not in known]:
-            yield " ".join([module, *new])
 
 
 def without_prose(schema):
@@ -103,9 +74,6 @@ def _is_new_release():
 def test_freeze_names_and_schemas():
     keep_lines("names.txt", public_surface())
     keep_lines("exports.txt", export_headers())
-    imports = set(new_imports())
-    keep_lines("imports.txt", imports)
-    keep_lines("signatures.txt", set(signature_lines(imports | lines("imports.txt"))))
     keep_lines("migrations.txt", {f"{of} {name} {digest_of(sql)}" for of in ENGINES for name, sql in migrations(of)})
     keep("schemas.json", changed_schemas("schemas.json", openapi()["components"]["schemas"]))
     messages = asyncapi()["components"]["messages"]

@@ -13,8 +13,8 @@ RELEASES = sorted(Path(__file__).parent.glob("[0-9]*.*.*"), key=lambda one: [*ma
 
 
 def lines(name):
-    """Return the lines of a file in all releases. Signatures were first frozen in 0.5.0, and exports in 0.11.0."""
-    releases = RELEASES[{"signatures.txt": 4, "exports.txt": 10}.get(name, 0) :]
+    """Return the lines of a file in all releases. Exports were first frozen in 0.11.0."""
+    releases = RELEASES[10:] if name == "exports.txt" else RELEASES
     return {line for release in releases for line in (release / name).read_text("utf-8").splitlines()}
 
 

@@ -25,7 +25,6 @@ from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
 from handlers.switching.exports import TABLES
-from messages._moved import MOVED
 from messages.codec import Limits
 from messages.errors import Permanent
 from messages.events import events
@@ -154,22 +153,13 @@ def _facts(owner, facts):
             yield f"{owner} needs {fact.name}"
 
 
-def client_modules():
-    """Return the modules of the client API."""
-    return {place.partition(":")[0] for place in CLIENT} | {model.__module__ for model in kinds().values()}
-
-
 def _client():
-    """Yield import paths and signatures. A name that has moved counts for its old module too."""
+    """Yield the names in ``__all__``, with their signatures."""
     for place in {*CLIENT, *(model.__module__ for model in kinds().values())}:
         path, _, only = place.partition(":")
         module = import_module(path)
-        members = inspect.getmembers(module, lambda one: inspect.isclass(one) or inspect.isfunction(one))
-        own = [name for name, one in members if one.__module__ == path]
-        moved = [old.partition(":")[2] for old in MOVED if old.startswith(f"{path}:")]
-        for name in [only] if only else {*own, *moved, *vars(module).get("__all__", ())}:
-            if not name.startswith("_"):
-                yield from _python(f"python {path}.{name}", getattr(module, name))
+        for name in [only] if only else module.__all__:
+            yield from _python(f"python {path}.{name}", getattr(module, name))
 
 
 def _python(owner, one):

@@ -41,7 +41,7 @@ def migrate_as(release, pmp):
     with pytest.MonkeyPatch.context() as patch:
         for engine in ("sqlite", "postgres"):
             released = [one for one in migrations(engine) if one[0] <= LAST_MIGRATIONS[release]]
-            patch.setattr(f"store.{engine}.migrations", lambda _, released=released: released)
+            patch.setattr(f"store.engines.{engine}.migrations", lambda _, released=released: released)
         assert pmp("migrate")[0] == 0
 
 

@@ -22,13 +22,14 @@ from store.messaging.recipients import RecipientRules
 from store.operations import audit, unprocessed
 from store.operations.waiting import waiting_since
 from tests.helpers.clock import Clock
+from tests.helpers.consumers import build_consumers
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.idle import until_idle
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.site import SubprocessSite, until
 from tests.stories.mails import ReadMail, opened
 from tests.stories.portal import Portal
-from workers import bootstrap, factory
+from workers import factory
 from workers.broker.channel import PublishingChannel
 from workers.broker.topology import FILES
 from workers.consumer.deferred import DeferredProcessor
@@ -163,7 +164,7 @@ async def run_system(
         private_answers = PrivateAnswers(site.amqp_url)
         stack.push_async_callback(private_answers.close)
         processor = Processor(store, programme, clock, threads, Limits(), wake_signal.send, private_answers.send)
-        consumers = bootstrap.consumers_of(settings, processor, watchdog)
+        consumers = build_consumers(settings, processor, watchdog)
         transport = await stack.enter_async_context(factory.build_transport(settings))
         renderer = factory.build_renderer(settings)
         rules = RecipientRules(settings.programme.mails_per_recipient_hour, renderer.urgent)

@@ -23,10 +23,11 @@ from messages.dispensation import DispensationFileSubmitted
 from messages.message import GROUPS
 from tests.helpers.broker_users import broker_user
 from tests.helpers.clock import Clock
+from tests.helpers.consumers import build_consumers
 from tests.helpers.http_api import entrance_of
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.helpers.site import site_on, until
-from workers import bootstrap, factory
+from workers import factory
 from workers.broker.declare import declare
 from workers.broker.topology import plan_topology
 from workers.client import Publisher
@@ -98,7 +99,7 @@ async def reads_files(stack, site, clock, threads):
     settings = site.settings()
     store = await stack.enter_async_context(factory.open_store(settings))
     processor = Processor(store, factory.build_programme(settings), clock, threads, Limits(), lambda: None)
-    consumers = bootstrap.consumers_of(settings, processor, stack.enter_context(Watchdog(settings.handler_seconds)))
+    consumers = build_consumers(settings, processor, stack.enter_context(Watchdog(settings.handler_seconds)))
     (consumer,) = (one for one in consumers if one.queue == "pmp.files")
     running = asyncio.create_task(consumer.run())
     stack.push_async_callback(asyncio.wait, [running])

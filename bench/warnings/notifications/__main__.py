@@ -64,7 +64,7 @@ def _run_clinical_parts(parts: Sequence[str], arguments: argparse.Namespace) -> 
 
 
 def _parse_arguments() -> argparse.Namespace:
-    parser = make_parser("python -m bench.warnings.notifications", __doc__, oldest_version="0.5.0")
+    parser = make_parser("python -m bench.warnings.notifications", __doc__, oldest_version="0.16.0")
     parser.add_argument("--postgres", action="store_true", help="run the pharmacies' two parts on PostgreSQL")
     parser.add_argument("--baseline", type=Path, help="compare the alerts and the missed reviews with this version")
     parser.add_argument("--only", choices=_PARTS, action="append", help="run only this part; may be repeated")

@@ -1,6 +1,6 @@
 """Run a script against one version of the product: ``python -P player.py SCRIPT.json RESULTS.json``.
 
-This file also runs on the code of another version. It therefore uses only names that 0.5.0 has, and imports nothing from
+This file also runs on the code of another version. It therefore uses only names that 0.16.0 has, and imports nothing from
 ``bench``. It sees what users do and never learns which of them comply.
 """
 
@@ -17,8 +17,6 @@ from pathlib import Path
 from typing import Any, get_args
 
 import structlog
-from workers.scheduling.projection import TreatmentsProjection
-from workers.scheduling.scheduler import Scheduler
 
 from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
@@ -40,6 +38,8 @@ from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from workers.factory import open_store, use_patient_secret
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
 _MESSAGE_TYPES = {

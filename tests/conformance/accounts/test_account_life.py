@@ -50,7 +50,6 @@ from tests.helpers.account_life import (
     suspension,
 )
 from tests.helpers.contexts import handler_context
-from tests.helpers.people import open_account
 from tests.unit.handlers.bench import NOW, PASSWORD, HandlerBench, example_programme
 
 pytestmark = pytest.mark.concurrent
@@ -347,16 +346,3 @@ async def test_two_accounts_change_to_the_same_address(bench: HandlerBench, race
 
     outcomes = await races.run(confirm(links[0]), confirm(links[1]))
     assert sorted(one.code if isinstance(one, Refuse) else "done" for one in outcomes) == ["address_in_use", "done"]
-
-
-async def test_an_account_is_found_by_npi_or_dea_number(store: Store) -> None:
-    """A number that two accounts have finds neither."""
-    await open_account(store, "ADA", npi="1234567893", dea="AS1234563")
-    await open_account(store, "BEN", "Pharmacist", npi="1987654321")
-
-    async def found(number: str) -> str | None:
-        return await store.read(lambda tx: accounts.find_by_number(tx, number))
-
-    assert [await found(one) for one in ("1234567893", "as1234563", "1987654321", "1")] == ["ADA", "ADA", "BEN", None]
-    await open_account(store, "ADA-2", npi="1234567893")
-    assert await found("1234567893") is None

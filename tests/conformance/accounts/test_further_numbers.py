@@ -141,7 +141,7 @@ async def test_a_further_number_identifies_one_open_account(office, number):
     await add(office, number)
     (holder,) = await office.store.read(lambda tx: numbers.find_holders(tx, number))
     assert (holder.registration_id, holder.is_replaced) == ("SAM", False)
-    assert await office.store.read(lambda tx: reviews.all_numbers(tx, number)) == {MAIN, number}
+    assert set(await office.store.read(lambda tx: reviews.load_prescriber_numbers(tx, "SAM"))) == {MAIN, number}
     await open_account(office.store, "KIM", dea="BE1234563")
     with pytest.raises(Refuse) as refusal:
         await add(office, number, "KIM")

@@ -238,7 +238,7 @@ INSERT INTO patient_queries (requester_id, on_behalf_of, patient_key, asked_at, 
 VALUES ('DEL', 'OFTEN', 'k', '{day(-5)}T15:00:00.000000Z', 1);
 """
     with monkeypatch.context() as patch:
-        patch.setattr(f"store.{engine}.migrations", lambda _: [*earlier, ("rows", old_rows)])
+        patch.setattr(f"store.engines.{engine}.migrations", lambda _: [*earlier, ("rows", old_rows)])
         await store.migrate()
         await open_account(store, "DEL", DELEGATE)
         for supervisor in ("ONCE", "OFTEN", "BACK"):

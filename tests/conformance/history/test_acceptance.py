@@ -23,9 +23,9 @@ from messages.history_report import HistoryAnswer
 from messages.patient import PatientToldApart
 from messages.review import ReviewCaseOpened
 from store.contract import Store
-from store.dispensing import drugs
 from store.messaging import inbox
 from store.registration import agencies
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import DELEGATE, OFFICER, PRESCRIBER, link, open_account
 from tests.helpers.records import OPIOID, drug, envelope, handle, know_drugs, receive, record
@@ -215,7 +215,7 @@ async def test_scenario_12(office: SearchOffice) -> None:
     await office.fills("Robin", "Example", "1980-01-31", 3)
     first = await office.ask("ADA", "Robin", "Example", "1980-01-31", request_id="P-1")
     await office.fills("Robin", "Example", "1980-01-31", 2)
-    await office.store.write(lambda tx: drugs.put_all(tx, [drug(OPIOID, "III", "opioid")], now=office.now))
+    await office.store.write(lambda tx: put_drugs(tx, [drug(OPIOID, "III", "opioid")], now=office.now))
     office.now += timedelta(days=365)
     again = await office.open(HistoryReportReopened, requester="ADA", request_id="P-1", reason="A court asked for it.")
     assert again == first

@@ -7,6 +7,7 @@ from store.dispensing import drugs
 from store.dispensing.drugs import Composition
 from tests.conformance.history.built_reports import of, projected, report
 from tests.helpers.databases import rows
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, bring, drug, know_drugs, record
 
 NALOXONE, ANTIBIOTIC = "99901000501", "99901009901"
@@ -41,7 +42,7 @@ async def test_an_unknown_drug_that_has_ended_leaves_today_complete(store):
 
 async def test_naloxone_is_for_administrators_and_an_unmonitored_drug_causes_no_caution(store):
     naloxone = replace(drug(NALOXONE, "", "", Composition("naloxone", "4 mg", "nasal spray")), monitoring="any_supply")
-    await store.write(lambda tx: drugs.put_all(tx, [naloxone], now=NOW))
+    await store.write(lambda tx: put_drugs(tx, [naloxone], now=NOW))
     await store.write(lambda tx: drugs.change_unmonitored(tx, {ANTIBIOTIC[:9]: "Amoxicillin"}, no_longer=()))
     await bring(store, of(1, "1", product_id=NALOXONE), of(2, "2", product_id=ANTIBIOTIC))
     for audience in ("treating", "examiner", "investigator", "patient"):

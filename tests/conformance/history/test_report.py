@@ -9,10 +9,10 @@ import pytest
 from handlers.outcomes import Refuse
 from messages.envelope import Envelope
 from store.contract import Store
-from store.dispensing import drugs
 from store.messaging import backlog
 from store.messaging.backlog import Arrival
 from tests.conformance.history.built_reports import of, projected, report
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, OPIOID, UNKNOWN, bring, drug, know_drugs
 
@@ -110,7 +110,7 @@ async def test_rule_98_investigators_and_patients_see_no_indicators(store: Store
 
 async def test_rule_93_an_opioid_of_unknown_strength_never_counts_as_zero(store: Store) -> None:
     """The sum of the day is incomplete, and the fill has no amount. An unknown drug keeps its number."""
-    await store.write(lambda tx: drugs.put_all(tx, [drug(OPIOID, "II", "opioid")], now=NOW))
+    await store.write(lambda tx: put_drugs(tx, [drug(OPIOID, "II", "opioid")], now=NOW))
     await bring(store, of(1, "701"), of(2, "702", product_id=UNKNOWN))
     found = await report(store)
     assert [fill.drug for fill in found.fills] == [f"Unknown drug {UNKNOWN}", "Made-up"]

@@ -77,7 +77,8 @@ async def test_a_commit_during_a_search_does_not_make_it_incomplete(office, monk
         before = {"fills.unread_messages": await office.store.read(lambda tx: tx.rows("fills.unread_messages"))}
         await office.read_all()
 
-    assert await office.store.read(lambda tx: fills.is_complete(Earlier(tx, dict(before))))
+    scope = await office.store.read(lambda tx: fills.find_unprojected_scope(Earlier(tx, dict(before))))
+    assert scope.missing is None
 
 
 @pytest.mark.parametrize("store_url", ["postgres"], indirect=True)

@@ -10,8 +10,8 @@ from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.patients.keys import Person, patient_key
 from handlers.program.policy import Policy
-from store.dispensing import drugs
 from store.dispensing.drugs import Composition
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.histories import SearchOffice
 from tests.helpers.records import NOW, drug, record
 from tests.helpers.seeds import SerialNumbers
@@ -62,7 +62,7 @@ def fill(person, ndc, quantity, days, on, *, pharmacy=0, doctor=0, patient=None,
 
 async def open_office(store):
     await use_patient_secret(store)
-    await store.write(partial(drugs.put_all, drugs=_DRUGS, now=NOW))
+    await store.write(partial(put_drugs, drugs=_DRUGS, now=NOW))
     return SearchOffice(store)
 
 

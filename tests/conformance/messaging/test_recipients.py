@@ -11,7 +11,6 @@ from store.messaging import bounces, outbox
 from store.messaging.bounces import Bounce
 from store.messaging.outbox import LeasedMessage, OutgoingMessage, SendingOutcome
 from store.messaging.recipients import RecipientRules, lease_mails
-from store.operations.audit import Operator
 from tests.helpers.mail_site import MailSite
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
@@ -161,21 +160,3 @@ async def test_a_restored_address_gets_mail_again(store: Store) -> None:
     assert await store.read(bounces.count_suppressed) == 0
     assert await mark(store, minutes=13)
     assert await store.read(bounces.count_suppressed) == 1
-
-
-async def test_a_wave_frees_only_the_addresses_that_it_stopped(store):
-    async def unit(tx):
-        for address, status in ((BO, "4.2.2"), ("cy@example.org", "4.2.2"), ("di@example.org", "5.1.1")):
-            await bounces.record(tx, bounce := Bounce(address, "transient", at(0), 1, status))
-            await bounces.suppress(tx, bounce)
-        assert await bounces.list_transient(tx, BO, at(-1)) == [("4.2.2", at(0))]
-        wave = bounces.Wave("4.2.2", at(-1), at(1))
-        assert [await bounces.count_recipients(tx, wave, limit=limit) for limit in (1, 5)] == [1, 2]
-        await bounces.record_wave(tx, Bounce(BO, "transient", at(0), 1, "4.2.2"), wave, at(2))
-        assert [await bounces.list_wave_statuses(tx, at(minutes)) for minutes in (1, 2)] == [{"4.2.2": at(0)}, {}]
-        (left,) = await bounces.list_suppressed(tx)
-        assert left.address == "di@example.org"
-        assert await bounces.restore_for_operator(tx, left.no, operator=Operator("ana"), reason="Called.", now=at(3))
-
-    await store.write(unit)
-    assert await store.read(bounces.list_suppressed) == []

@@ -66,8 +66,7 @@ async def test_an_attempt_is_taken_back_unless_an_operator_decided(store):
         lambda tx: outbox.undo_attempts(tx, [SendingOutcome(one.no, "due", 0, later(60), "554") for one in mails])
     )
     assert await lease(store) == []
-    assert await store.write(lambda tx: outbox.hurry(tx, operator=operator, why="It works.", now=NOW)) == 1
-    assert [(one.no, one.attempts) for one in await lease(store)] == [(mails[0].no, 0)]
+    assert [(one.no, one.attempts) for one in await lease(store, at=later(60))] == [(mails[0].no, 0)]
 
 
 @pytest.mark.parametrize("result", ["due", "refused"])

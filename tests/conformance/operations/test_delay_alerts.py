@@ -10,7 +10,6 @@ from handlers.history.contents.completeness import assess_completeness
 from handlers.operations.alert_keys import AlertKey
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.program.policy import Policy
-from store._legacy import may_have_waiting_records
 from store.operations import failures, paused, postponements, unprocessed
 from store.operations.audit import Operator
 from tests.helpers.backlogs import let_a_file_wait
@@ -149,10 +148,3 @@ async def test_the_advice_names_an_outage_of_rabbitmq_and_no_alert_is_dropped(st
     blocked, unread = (await look(store, now)).needs
     assert (blocked.name, unread.name, unread.urgency) == ("intake_blocked", "nobody_consumes", "now")
     assert ("RabbitMQ" in unread.detail, "Start a worker" in unread.detail) == (check == "broker", check != "broker")
-
-
-async def test_the_released_check_for_waiting_records_ignores_the_backlog_of_other_senders(store):
-    await let_a_file_wait(store, NOW - HOUR)
-    assert not await store.read(lambda tx: may_have_waiting_records(tx, "AB1234563", NOW))
-    await sample_queues(store, NOW, {"pmp.files": NOW - HOUR})
-    assert await store.read(lambda tx: may_have_waiting_records(tx, "AB1234563", NOW))

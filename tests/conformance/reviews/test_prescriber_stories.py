@@ -14,9 +14,9 @@ import pytest
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationRecordSubmitted
-from store.dispensing import drugs
 from store.dispensing.drugs import Composition
 from tests.helpers.databases import change, rows
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, drug
@@ -31,7 +31,7 @@ POLICY = Policy(alert_daily_mme=90, alert_prescribers=5, alert_dispensers=5, ale
 async def office(store):
     """Provide an office with Dr. Linden's account. The stories need only that each product is a Schedule II opioid."""
     opioids = [drug(ndc, "II", "opioid", Composition("oxycodone", "5 mg", "tablet")) for ndc in PRODUCTS]
-    await store.write(partial(drugs.put_all, drugs=opioids, now=NOW))
+    await store.write(partial(put_drugs, drugs=opioids, now=NOW))
     await open_account(store, "JO", last_name="Linden", dea=LINDEN_DEA, npi="1990000014")
     return SearchOffice(store, replace(OFFICE, policy=POLICY))
 

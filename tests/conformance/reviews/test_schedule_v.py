@@ -7,9 +7,9 @@ from functools import partial
 import pytest
 
 from handlers.program.policy import Policy
-from store.dispensing import drugs
 from store.dispensing.drugs import Composition
 from tests.helpers.databases import rows
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.records import NOW, bring, drug, record
 from tests.helpers.reminders import DAY, Practice
 from tests.unit.handlers.bench import HandlerBench, example_programme
@@ -33,7 +33,7 @@ TREATMENTS = {
 
 @pytest.fixture
 async def practice(store):
-    await store.write(partial(drugs.put_all, drugs=DRUGS, now=NOW))
+    await store.write(partial(put_drugs, drugs=DRUGS, now=NOW))
     for first_name, products in TREATMENTS.items():
         for number, product in enumerate(products * 2):
             filled_on = BEGAN_ON + (90 - number * 90) * DAY

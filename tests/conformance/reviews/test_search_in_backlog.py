@@ -10,6 +10,7 @@ from handlers.reviews.backlog import Backlog
 from messages.errors import StoreAway
 from store.contract import Store
 from store.reviews import projection_progress
+from store.reviews.spans import Position, Span
 from tests.conformance.reviews.projecting import KIM, ROBIN, Sleeper, expected, project, projection, treatments_of
 from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.records import NOW, bring, know_drugs, record
@@ -67,7 +68,7 @@ async def test_each_new_written_form_of_a_known_person_is_stored(store: Store) -
     others = [{"zip": "06511"}, {"last_name": "EXÄMPLE"}, {"first_name": "ROBIN T"}, {"species": "02"}]
     await bring(store, *(record(f"{no}", patient=one) for no, one in enumerate([{"first_name": "Robin"}, *others])))
     backlog = Backlog(0)
-    backlog.add(await store.read(lambda tx: projection_progress.page(tx, after=0, upto=100, most=100)))
+    backlog.add(await store.read(lambda tx: projection_progress.load_page(tx, Span(Position(1), Position(101)))))
     assert [len(some) for some in backlog.identities()] == [len(others)]
     await project(projection(store))
     assert await rows(store, "SELECT count(*), count(DISTINCT patient_key) FROM patient_identities") == [(5, 2)]

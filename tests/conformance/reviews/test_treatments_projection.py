@@ -15,7 +15,6 @@ from handlers.reviews import backlog
 from handlers.secrets import Vault
 from messages.errors import StoreAway
 from store.contract import Store, Transaction
-from store.dispensing import drugs
 from store.messaging import inbox
 from store.patients import patients
 from store.patients.patients import Decision
@@ -23,6 +22,7 @@ from store.reviews import treatments
 from tests.conformance.conftest import OpenStore
 from tests.conformance.reviews.projecting import KIM, ROBIN, Sleeper, expected, project, projection, treatments_of
 from tests.helpers.databases import Fault, FaultyStore, change, rows
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.records import (
     BENZODIAZEPINE,
     NOW,
@@ -291,7 +291,7 @@ async def test_a_drug_that_becomes_known_counts_for_what_was_dispensed(pharmacy:
     await bring(pharmacy, record("1", product_id=UNKNOWN))
     await project(one)
     assert await treatments_of(pharmacy) == []
-    await pharmacy.write(lambda tx: drugs.put_all(tx, [drug(UNKNOWN[:9], "III", "opioid")], now=NOW))
+    await pharmacy.write(lambda tx: put_drugs(tx, [drug(UNKNOWN[:9], "III", "opioid")], now=NOW))
     await project(one)
     assert await treatments_of(pharmacy) == expected((ROBIN, "2026-06-01", 1))
 

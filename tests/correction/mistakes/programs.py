@@ -6,11 +6,11 @@ from datetime import date
 from functools import partial
 
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered
-from store.dispensing import drugs
 from store.dispensing.drugs import Composition, Drug
 from tests.correction.site import GATEWAY, InProcessSite
 from tests.correction.story import Story, registry_entry
 from tests.correction.views import report_of
+from tests.helpers.drug_table import put_drugs
 from tests.simulation.story.cast import Patient
 from tests.simulation.story.script import CHIEF, on
 
@@ -31,7 +31,7 @@ _PATIENTS = {
 
 
 async def _load_methadone(site: InProcessSite) -> None:
-    await site.store.write(partial(drugs.put_all, drugs=[_METHADONE], now=site.clock.now))
+    await site.store.write(partial(put_drugs, drugs=[_METHADONE], now=site.clock.now))
 
 
 def _mark_as_program(story: Story) -> None:

@@ -7,7 +7,6 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any
 
-from handlers.drugs.table import read_drugs
 from handlers.patients.keys import Person as PatientFacts
 from handlers.patients.keys import patient_key
 from messages import dispenser as d
@@ -21,6 +20,7 @@ from tests.correction.tables import facts, views
 from tests.correction.tables.channels import Channel, send_asap
 from tests.correction.tables.facts import AT_THRESHOLD, CLINIC, DISPENSERS, SOLD_PROGRAM
 from tests.helpers.asap_writer import write_void
+from tests.helpers.drug_table import read_drugs
 from tests.helpers.running import load_as_directory
 from tests.simulation.stage import DRUGS
 from tests.simulation.story.cast import Dispenser, Patient, Person

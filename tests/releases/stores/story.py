@@ -106,12 +106,10 @@ async def tell(release):
     await _help_desk(release)
     await _files(release)
     await _unfinished_messages(release)
-    if release.version >= (0, 3):
-        await _sessions(release)
-        await _imports(release)
-        await release.add_publisher(ADDED_PUBLISHER, PHARMACY)
-    if release.version >= (0, 4):
-        await _backlog(release)
+    await _sessions(release)
+    await _imports(release)
+    await release.add_publisher(ADDED_PUBLISHER, PHARMACY)
+    await _backlog(release)
 
 
 async def _apply(release, name, role="Pharmacist", *, verdict="accepted", **more):
@@ -164,7 +162,7 @@ async def _patients(release):
     alert = {"alert_id": "A-1", "author": "doctor", "concern": "misuse", "text": "Asks for early refills."}
     await release.send("patient.alert_posted", alert | {"patient": identifying("RX5")})
     await release.project()
-    for number in ("RX1", "RX5", "RX9", "RX11", "RX13") if not release.is_format_1 else ():
+    for number in ("RX1", "RX5", "RX9", "RX11", "RX13"):
         person = {name: FILLS[number][0][name] for name in ("last_name", "first_name", "date_of_birth")}
         await release.report(
             {"request_id": number, "requester": "doctor", "is_current_patient": True, "patient": person}
@@ -236,7 +234,7 @@ async def _help_desk(release):
 async def _files(release):
     await _submit(release, "GOOD", [record("RX21", *OTHER)])
     await _submit(release, "MIXED", [record("RX22", *OTHER), record("RX23", *OTHER, days_supply=0)])
-    failed = "done" if release.is_format_1 else "refused"
+    failed = "refused"
     for name, ends in (("failed.F05.truncated.dat", failed), ("zero_report.clean.week.dat", "done")):
         body = Path("tests/samples/asap", name).read_bytes()
         await release.send(

@@ -5,7 +5,6 @@
 
 It needs ``pg_dump``, but no broker. For each engine it writes ``NAME/ENGINE.xz``, the store, and ``NAME/ENGINE.json``, what the
 release has told its users. ``NAME/notices.json`` has the facts of its e-mails.
-The release's own code is imported, so a name that changed between releases has a branch here.
 """
 
 from __future__ import annotations
@@ -31,41 +30,26 @@ import asyncpg
 from argon2 import PasswordHasher
 from story import tell
 
-from handlers.links import with_links_opened
+from handlers.secrets.links import decrypt_links
 from handlers.secrets import Vault
 from messages.codec import Limits
 from messages.envelope import JSON, Envelope
 from notifier.folder import FolderTransport
 from workers.settings import Settings
 
-IS_FORMAT_1 = Path("workers/process.py").exists()
-if IS_FORMAT_1:
-    from store.recipients import RecipientRules
-    from workers.process import Delivery, Processor
-    from workers.projection import TreatmentsProjection
-    from workers.relay.mail import MailRelay as MailSender
-    from workers.scheduler import Scheduler
-
-    from workers import bootstrap as factory
-else:
-    from handlers.history.sealing import make_key, open_sealed, public_part
-    from store.messaging.recipients import RecipientRules
-    from workers import factory
-    from workers.consuming.processor import Processor
-    from workers.consuming.quarantine import Delivery, Quarantine
-    from workers.scheduling.projection import TreatmentsProjection
-    from workers.scheduling.scheduler import Scheduler
-    from workers.sending.mail import MailSender
-
-VERSION = tuple(map(int, tomllib.loads(Path("pyproject.toml").read_text())["project"]["version"].split(".")))
-if VERSION >= (0, 3):
-    from handlers.one_time_codes import code_at
-    from store.dispensing import publishers
-if VERSION >= (0, 4):
-    from store.messaging import backlog
+from handlers.secrets.one_time_codes import generate_code
+from messages.answer_sealing import make_key, open_sealed, public_part
+from store.dispensing import publishers
+from store.messaging import backlog
+from store.messaging.recipients import RecipientRules
+from workers import factory
+from workers.consumer.processor import Processor
+from workers.consumer.quarantine import Delivery, Quarantine
+from workers.relay.mail import MailSender
+from workers.scheduler.projection import TreatmentsProjection
+from workers.scheduler.scheduler import Scheduler
 
 HERE = Path(__file__).parent
-RUN_ONCE = "turn" if IS_FORMAT_1 else "run_once"
 
 
 @dataclass
@@ -77,19 +61,17 @@ class Release:
     threads: ThreadPoolExecutor
     now: datetime = datetime(2026, 1, 1, tzinfo=UTC)
     told: dict[str, Any] = field(default_factory=lambda: {"patient_ids": {}, "links": {}, "reports": {}})
-    is_format_1: bool = IS_FORMAT_1
-    version: tuple[int, ...] = VERSION
     sent: int = 0
 
     def __post_init__(self):
         self.vault = Vault(self.settings.private_keys(), hasher=PasswordHasher(1, 8, 1))
-        self.programme = replace(factory.programme_of(self.settings), vault=self.vault)
+        self.programme = replace(factory.build_programme(self.settings), vault=self.vault)
         self.processor = Processor(self.store, self.programme, self.clock, self.threads, Limits())
 
     def clock(self):
         return self.now
 
-    async def send(self, kind, body, *, sender="portal", ends="done", old_sealing=IS_FORMAT_1, **properties):
+    async def send(self, kind, body, *, sender="portal", ends="done", old_sealing=False, **properties):
         """Process a message, and check its state in the inbox. Return its answer. Secrets are sealed here."""
         self.sent += 1
         message_id = properties.pop("message_id", f"m-{self.sent}")
@@ -98,22 +80,21 @@ class Release:
                 body = body | {name: self._sealed(body[name], sender, kind, message_id, old_sealing)}
             body = json.dumps(body).encode()
         properties = {"content_type": JSON, "reply_to": f"{sender}.answers"} | properties
-        main_path = self.processor if IS_FORMAT_1 else Quarantine(self.processor)
-        await main_path.process([Delivery(Envelope(message_id, kind, sender, body, **properties), False)])
+        await Quarantine(self.processor).process(
+            [Delivery(Envelope(message_id, kind, sender, body, **properties), False)]
+        )
         ((state, answer),) = await self.rows(f"SELECT state, answer FROM inbox WHERE message_id = '{message_id}'")
         assert state == ends, (kind, state, answer)
         return json.loads(answer or "{}")
 
     def _sealed(self, secret, sender, kind, message_id, old_sealing):
         key = self.vault.sealing_key
-        if IS_FORMAT_1:
-            return key.seal(secret, message_id=message_id)
         if old_sealing:
             return key.encrypt(f"{message_id}\0{secret}")
         return key.seal(secret, sender=sender, kind=kind, message_id=message_id, sealed_at=self.now)
 
     def code_of(self, seed):
-        return code_at(seed, self.now)
+        return generate_code(seed, self.now)
 
     async def add_publisher(self, name, dispenser):
         """Store what `pmp publishers add` stores. The command itself needs a broker."""
@@ -128,7 +109,7 @@ class Release:
     async def lose_turn(self):
         """Lease the first message of the backlog, as a worker that then dies."""
         lease = {"now": self.now, "leased_until": self.now + timedelta(seconds=20), "day_of": datetime.date}
-        assert await self.store.write(lambda tx: backlog.lease(tx, "pmp.dispensation", "gateway", most=1, **lease))
+        assert await self.store.write(lambda tx: backlog.lease(tx, "pmp.dispensation", "gateway", limit=1, **lease))
 
     async def report(self, question):
         """Ask for a history, and remember the answer as the user read it."""
@@ -145,21 +126,21 @@ class Release:
         """Return the id and the secret of the newest link in the e-mails to this address."""
         found = await self.rows(f"SELECT facts FROM outbox WHERE destination = '{recipient}' ORDER BY no DESC")
         facts = next(one for (text,) in found if "link" in (one := json.loads(text)))
-        return with_links_opened(facts, self.vault)["link"].rpartition("/")[2].split("#")
+        return decrypt_links(facts, self.vault)["link"].rpartition("/")[2].split("#")
 
     async def send_mails(self):
-        renderer = factory.renderer_of(self.settings)
+        renderer = factory.build_renderer(self.settings)
         sender = MailSender(
             self.store, renderer, FolderTransport(self.settings.mail_folder), self.clock, "writer", 120,
-            RecipientRules(1000, renderer.urgent), partial(with_links_opened, vault=self.vault),
+            RecipientRules(1000, renderer.urgent), partial(decrypt_links, vault=self.vault),
         )  # fmt: skip
-        while await getattr(sender, RUN_ONCE)():
+        while await sender.run_once():
             pass
 
     async def project(self):
         projection = TreatmentsProjection(self.store, self.programme, self.clock, "writer")
         while not await projection.is_done():
-            await getattr(projection, RUN_ONCE)()
+            await projection.run_once()
 
     async def sweep(self):
         await self.project()
@@ -187,8 +168,7 @@ async def fill(where, folder):
     known = {name: value for name, value in given.items() if name in Settings.model_fields}
     settings = Settings(store=where, mail_folder=folder / "mail", **known)
     async with factory.open_store(settings) as store:
-        if not IS_FORMAT_1:
-            await factory.use_patient_secret(store)
+        await factory.use_patient_secret(store)
         with ThreadPoolExecutor(1) as threads:
             release = Release(settings, store, threads)
             await tell(release)
@@ -224,9 +204,6 @@ def main(name, postgres_url):
             pmp(where, "migrate")
             pmp(where, "drugs", "load", str(HERE / "product.txt"))
             pmp(where, "drugs", "load", "--example")  # last, because loading a directory removes the examples
-            if IS_FORMAT_1:
-                Path(folder, "strengths.csv").write_text("ndc,ingredient,strength\n004060512,oxycodone,5\n")
-                pmp(where, "strengths", f"{folder}/strengths.csv")
             told = asyncio.run(fill(where, Path(folder)))
             (HERE / name / f"{engine}.xz").write_bytes(lzma.compress(dump(where)))
             (HERE / name / f"{engine}.json").write_text(json.dumps(told, indent=1) + "\n")

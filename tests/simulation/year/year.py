@@ -22,10 +22,10 @@ from messages.codec import Limits
 from messages.envelope import ASAP, Envelope
 from messages.message import GROUPS
 from store.contract import Store, Transaction
-from store.dispensing import drugs
 from store.reviews import treatments
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.databases import change, rows
+from tests.helpers.drug_table import put_drugs
 from tests.helpers.people import DELEGATE, RESIDENT, link, open_account
 from tests.helpers.records import drug
 from tests.simulation.year.model import Model
@@ -167,7 +167,7 @@ class Year:
             await open_account(self.store, f"L{number}", DELEGATE)
             await link(self.store, f"L{number}", f"D{number}")
         scheduled = [drug(ndc, schedule, "") for schedule, ndc in DRUGS.items() if schedule != "other"]
-        await self.store.write(lambda tx: drugs.put_all(tx, scheduled, now=self.now()))
+        await self.store.write(lambda tx: put_drugs(tx, scheduled, now=self.now()))
 
     def _to_model(self, sent: SentMessage, said_on: int) -> None:
         """Tell the model. An older message about a record changes nothing (rule 49)."""

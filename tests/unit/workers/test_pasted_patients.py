@@ -278,11 +278,6 @@ def test_a_hundred_patients_are_the_limit():
             read(text)
 
 
-def test_the_released_functions_still_find_a_name():
-    assert pasted_names.split_full_name("Rivera, Ana M.") == ("Rivera", "Ana")
-    assert pasted_names.find_name(before=["9:30", "Dr. Lee", "Rivera", "Ana", "F"], after=["Knee"]) == ("Rivera", "Ana")
-
-
 @pytest.mark.parametrize(("aside", "count"), [("Anita", 2), ("Spanish interpreter", 1), ("PREMED", 1)])
 def test_a_remark_in_parentheses_is_not_searched(aside, count):
     assert len(pasted_names.read_names(f"Rivera, Ana ({aside})")) == count

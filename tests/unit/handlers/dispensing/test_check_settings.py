@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from handlers._legacy import read_drugs
 from handlers.dispensing.checks.parsing import build_check_rules
 from handlers.program.policy import Policy
 from messages.asap.reader import check_file
+from tests.helpers.drug_table import read_drugs
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, json_record, kept, load_drugs
 from tests.unit.handlers.conftest import OpenBench
 from tests.unit.handlers.dispensing.json_submissions import hand_in_list

@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
 
-from handlers._legacy import read_drugs
 from handlers.dispensing.checks.exemptions import is_reportable
-from handlers.drugs.table import CSV_COLUMNS, DrugFiles, normalize_product_code
+from handlers.drugs.ndc_codes import normalize_product_code
+from handlers.drugs.table import CSV_COLUMNS, DrugFiles
 from handlers.program.policy import Policy
 from messages.errors import Invalid
 from store.contract import Transaction
 from store.dispensing import drugs
 from store.dispensing.drugs import Drug
 from tests.helpers.databases import sqlite_with_tables
+from tests.helpers.drug_table import put_drugs, read_drugs
 
 SAMPLES = Path(__file__).parents[3] / "samples" / "drugs"
 DRUGS = Path(__file__).parents[4] / "workers" / "cli" / "example_drugs.csv"
@@ -172,16 +172,11 @@ async def test_rule_44_a_package_is_found_before_its_product(tmp_path: Path) -> 
         assert await store.read(lambda tx: drugs.load_by_ndc(tx, asked)) is None
 
         async def put(tx: Transaction) -> None:
-            await drugs.put_all(tx, [product, package], now=NOW)
+            await put_drugs(tx, [product, package], now=NOW)
 
         await store.write(put)
         found = await store.read(lambda tx: drugs.load_by_ndc(tx, asked))
         assert found == {"99901000120": package, "99901000121": product}
         assert await store.read(lambda tx: drugs.load_by_ndc(tx, ["12345678901"])) == {}
-
-        async def pages(tx: Transaction) -> list[Sequence[Drug]]:
-            return [page async for page in drugs.listed(tx, page=1)]
-
-        assert [one.ndc for page in await store.read(pages) for one in page] == ["999010001", "99901000120"]
     finally:
         await store.close()

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from datetime import timedelta
 
-from handlers.help_desk import conduct as conduct_handlers
 from handlers.outcomes import DONE, Done
+from handlers.rights.conduct_cases import open_automatic_case
 from messages.conduct import ConductReported
 from messages.envelope import Envelope
 from store.contract import Transaction
@@ -87,7 +87,7 @@ async def test_rule_24_a_handler_raises_a_case_once_a_day(bench: HandlerBench) -
     async def attempt() -> list[str]:
         async def unit(tx: Transaction) -> list[str]:
             context = handler_context(tx, envelope, None, bench.programme, seq=1, now=bench.now)
-            raised = await conduct_handlers.raise_case(
+            raised = await open_automatic_case(
                 context, "unauthorised_use", ground="query_without_case", about="LE-1", text="Query without a case.",
                 account_id="LE-1",
             )  # fmt: skip

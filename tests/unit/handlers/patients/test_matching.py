@@ -9,9 +9,8 @@ from handlers.patients.matching import (
     Names,
     PatientQuery,
     birth_date_points,
-    evidence,
     is_exact_match,
-    points,
+    score_animal,
 )
 from handlers.patients.names import encode_name_sounds
 from store.patients.identities import Identity
@@ -39,7 +38,7 @@ def wanted(
 def test_rule_82_equal_facts_are_an_exact_match(same: PatientQuery) -> None:
     """Such a person's report is released at once, if nobody else fits as well."""
     assert is_exact_match(same, ROBERT)
-    assert points(same, ROBERT) >= POINTS_MIN
+    assert score_animal(same, ROBERT) >= POINTS_MIN
 
 
 @pytest.mark.parametrize(
@@ -57,7 +56,7 @@ def test_rule_82_equal_facts_are_an_exact_match(same: PatientQuery) -> None:
 def test_rule_83_a_similar_person_is_listed_and_never_released(similar: PatientQuery) -> None:
     """The user sees the person in a list, and decides."""
     assert not is_exact_match(similar, ROBERT)
-    assert points(similar, ROBERT) >= POINTS_MIN
+    assert score_animal(similar, ROBERT) >= POINTS_MIN
 
 
 @pytest.mark.parametrize(
@@ -65,7 +64,7 @@ def test_rule_83_a_similar_person_is_listed_and_never_released(similar: PatientQ
 )
 def test_another_person_is_not_listed(other: PatientQuery) -> None:
     """One equal fact is not enough."""
-    assert points(other, ROBERT) < POINTS_MIN
+    assert score_animal(other, ROBERT) < POINTS_MIN
 
 
 def test_birth_dates_are_compared_by_their_parts() -> None:
@@ -81,21 +80,3 @@ def test_names_sound_the_same_in_any_order() -> None:
         == encode_name_sounds("KATHERINE", "REID")
         != encode_name_sounds("Reed", "Robert")
     )
-
-
-@pytest.mark.parametrize(
-    ("first", "born_on", "gender", "expected"),
-    [
-        pytest.param("BOB", "1975-05-06", "M", True, id="nickname"),
-        pytest.param("ROBERT", "1957-05-06", "U", True, id="wrong year"),
-        pytest.param("ROBERT", "2001-11-23", "M", False, id="a son of the same name"),
-        pytest.param("KIM", "1975-05-06", "F", False, id="a twin sister"),
-        pytest.param("KIM", "1975-05-08", "M", False, id="another brother"),
-    ],
-)
-def test_rule_117_members_of_a_family_are_not_proposed(
-    first: str, born_on: str, gender: str, *, expected: bool
-) -> None:
-    """All live at one address and have one last name."""
-    other = Identity(born_on, 0, "EXAMPLE-MOORE", first, gender, "06103", "other")
-    assert bool(evidence(ROBERT, other, is_same_street=True)) == expected

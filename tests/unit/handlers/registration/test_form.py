@@ -12,7 +12,7 @@ from messages.credential import CredentialChanged
 from messages.history import AnswerKey
 from messages.list import ListedRegistration, ListPage, ListRequested
 from messages.registration import Consent, RegistrationFormChecked, RegistrationInformationSupplied
-from store.accounts import accounts
+from store.accounts import numbers
 from store.registration import registrations
 from store.reviews import reviews
 from tests.helpers import people
@@ -54,7 +54,11 @@ async def close(bench, name):
 
 
 async def found(bench, number):
-    return await bench.store.read(lambda tx: accounts.find_by_number(tx, number))
+    """Return the active account that has this number, unless two people claim it."""
+    if await bench.store.read(lambda tx: numbers.find_competing_accounts(tx, number)):
+        return None
+    holders = await bench.store.read(lambda tx: numbers.find_holders(tx, number))
+    return next((one.registration_id for one in holders if one.state == "active" and not one.is_replaced), None)
 
 
 async def test_rule_3_every_impossible_value_is_named_by_every_way_in(bench):

@@ -21,9 +21,13 @@ from messages.values import typed
         (typed.read_prescriber_dea, "AS1234563-A12", ["as1234563-a12", "AS1234563 - A12", "AS1234563 A12"]),
         (typed.read_npi, "1234567893", ["1234567893 ", "123-456-7893"]),
         (typed.read_ncpdp, "1234563", ["12-34563"]),
-        (typed.read_phone, "860-555-0123", [" 860\u2013555\u20130123", "860/555-0123"]),
-        (typed.read_phone, "860-555-0123 ext. 12", ["860-555-0123 Ext. 12", "860-555-0123, X12", "860-555-0123 #12"]),
-        (typed.read_zip, "061031234", ["06103-1234", "06103 1234 "]),
+        (typed.read_phone_with_remark, "860-555-0123", [" 860\u2013555\u20130123", "860/555-0123"]),
+        (
+            typed.read_phone_with_remark,
+            "860-555-0123 ext. 12",
+            ["860-555-0123 Ext. 12", "860-555-0123, X12", "860-555-0123 #12"],
+        ),
+        (typed.normalize_zip, "061031234", ["06103-1234", "06103 1234 "]),
         (typed.read_date, date(1980, 1, 31), ["1980-01-31", "1/31/1980", "01-31-1980", " 19800131", "1980/1/31"]),
     ],
 )
@@ -38,8 +42,7 @@ def test_ordinary_forms_give_the_clean_value(read, clean, forms):
         (typed.read_prescriber_dea, "AB1234563", ["AS1234564-012", "AS1234563012"]),
         (typed.read_npi, "1234567893", ["123456789", "1234567890", "1.23E+09"]),
         (typed.read_ncpdp, "1234563", ["1234564"]),
-        (typed.read_phone, "860-555-0123", ["call me", "12", "www.example.org/8605550123"]),
-        (typed.read_zip, "06103", ["6103", "61031234", "K1A 0B1"]),
+        (typed.read_phone_with_remark, "860-555-0123", ["call me", "12"]),
         (typed.read_date, "1/31/1980", ["1/31/80", "31/1/1980", "2/30/1980", "01311980", "1.2.1980", "1980-W05-4"]),
     ],
 )

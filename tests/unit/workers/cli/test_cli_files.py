@@ -21,7 +21,6 @@ from messages.codec import Limits, decode
 from messages.envelope import ASAP, Envelope
 from messages.errors import BrokerAway, Malformed
 from tests.unit.workers.cli.filled_store import SAMPLES, Pmp
-from workers._legacy import read_unpacked
 from workers.broker.channel import PublishingChannel
 from workers.cli import main
 from workers.cli.program_staff.history import write_page
@@ -79,14 +78,6 @@ def test_check_reads_gzipped_files(site: Path, pmp: Pmp, tmp_path: Path) -> None
     assert (code, "is incomplete" in err) == (1, True)
     file.write_bytes(b"\x1f\x8bnot gzip at all")
     assert pmp("check", str(file))[0] == 1
-
-
-def test_a_file_that_unpacks_without_end_is_refused(tmp_path: Path) -> None:
-    """No more than the limit is ever held."""
-    file = tmp_path / "bomb.gz"
-    file.write_bytes(gzip.compress(bytes(10_000_000)))
-    with pytest.raises(Malformed, match="larger than 1000 bytes when unpacked"):
-        read_unpacked(file, bytes_max=1000)
 
 
 def test_a_file_without_end_is_refused(site: Path, pmp: Pmp) -> None:

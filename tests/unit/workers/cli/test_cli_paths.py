@@ -118,9 +118,7 @@ def test_an_output_that_cannot_be_written(refusal, monkeypatch):
             assert cause in refusal(command, path), command
 
 
-def test_a_folder_that_cannot_be_used(refusal, monkeypatch):
-    for reader in ("batches.SheetReader", "fills.FillReader"):
-        monkeypatch.setattr(f"workers.cli.importing.{reader}.check_header", lambda *_: None)
+def test_a_folder_that_cannot_be_used(refusal):
     for command in FOLDERS.values():
         for path, cause in {"good/a": "Not a directory", LONG: "too long"}.items():
             assert cause in refusal(command, path), command

@@ -122,17 +122,17 @@ def test_a_pair_that_may_be_one_fill_counts_once_at_the_higher_dose():
     made = report(fill(1, 5, **REPEAT, same_as=2), fill(2, 5, **TWICE | {"mme_per_day": 60}, quantity="120", same_as=1))
     assert "Oxycodone 10 mg, 60 MME/day, supply through" in report_summary(made)
     assert "Fill 1: filled December 2, possible duplicate of fill 2" in report_summary(made)
-    assert build_view(made).peak.mme == 60
+    assert peak_mme(made) == 60
 
 
 def test_a_repeat_does_not_add_to_the_next_fill():
     made = report(fill(1, 1, **OXYCODONE), fill(2, 28, **REPEAT, same_as=3), fill(3, 31, **TWICE, same_as=2))
-    assert (build_view(made).peak.mme, [drug.mme for drug in build_view(made).active]) == (45, [45])
+    assert (peak_mme(made), [drug.mme for drug in build_view(made).active]) == (45, [45])
 
 
 def test_each_fill_of_a_reused_number_adds_to_another_supply():
     reused = (fill(no, no * 30 - 55, **TWICE, same_as=3 if no == 4 else 4) for no in (2, 3, 4))
-    assert build_view(report(fill(1, 1, **OXYCODONE), *reused)).peak.mme == 90
+    assert peak_mme(report(fill(1, 1, **OXYCODONE), *reused)) == 90
 
 
 def test_a_doubted_days_supply_makes_the_dose_a_lower_bound():
@@ -275,3 +275,7 @@ def test_a_search_of_a_past_period_is_promised_no_credit(reason, is_promised):
 
 def test_a_whole_number_keeps_its_zeros():
     assert [format_number(100, digits=digits) for digits in (0, 1)] == ["100", "100"]
+
+
+def peak_mme(made):
+    return max(step.mme for step in build_view(made).steps)

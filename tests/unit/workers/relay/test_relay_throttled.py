@@ -194,7 +194,7 @@ async def test_an_urgent_mail_that_alone_is_turned_away_blocks_nobody(bench, sin
     assert bench.states() == ["sent"] * 3 + ["due"]
 
 
-async def test_retries_are_spread_and_an_operator_can_hurry_them(bench):
+async def test_retries_are_spread(bench):
     await bench.stage(10)
     await stage(bench, due_at=BEGIN + timedelta(minutes=5))
     bench.server.results = [Temporary(450, "4.1.2 Domain not found")] * 10
@@ -202,7 +202,7 @@ async def test_retries_are_spread_and_an_operator_can_hurry_them(bench):
     times = {row[2] for row in bench.rows()[:10]}
     assert len(times) == 10
     assert "2026-11-24T15:01:00" < min(times) < max(times) < "2026-11-24T15:01:30"
-    assert await bench.store.write(lambda tx: outbox.hurry(tx, operator=ANA, why="It works.", now=bench.now)) == 10
+    bench.now += timedelta(seconds=90)
     await bench.sender().run_once()
     assert bench.states() == ["sent"] * 10 + ["due"]
 
