@@ -78,7 +78,7 @@ class Reader:
     @property
     def html_without_tokens(self):
         """The page's HTML without the random values of its forms, which can contain any short text."""
-        return re.sub(r'name="_(token|id)" value="[^"]*"', "", self.response.text)
+        return re.sub(r'name="_(token|id|shown)" value="[^"]*"', "", self.response.text)
 
     async def open(self, address):
         return self._show(await self.client.get(address))

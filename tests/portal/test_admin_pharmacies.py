@@ -240,7 +240,7 @@ async def test_a_form_that_was_opened_earlier_does_not_bring_back_a_removed_cont
     for _ in range(2):
         assert (await later_tab.send(click)).errors == []
     await earlier_tab.press("Save changes", {"Phone number": "860-555-0199"})
-    assert "contacts were changed" in earlier_tab.errors[0]
+    assert "changed after you opened" in earlier_tab.errors[0]
     await earlier_tab.press("Save changes")
     assert "Contacts new@example.org 860-555-0199" in earlier_tab.text
 
@@ -271,6 +271,8 @@ async def test_only_an_answer_ends_the_task_of_a_possible_treatment_program(port
     exemption = DispenserExemptionDeclared(dispenser=own.dea, exemption="treatment", from_on=date(2026, 1, 1))
     await portal.site.publisher.ask(exemption)
     await browser.press("Save changes", {"Facility type": "Hospital or long-term care pharmacy"})
+    assert "changed after you opened" in browser.errors[0]
+    await browser.press("Save changes")
     assert "may be an opioid treatment program" in browser.text
     assert link in await list_program_tasks(browser)
     await (await browser.open(link)).follow("Record whether it is a treatment program")

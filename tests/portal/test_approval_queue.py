@@ -73,7 +73,7 @@ async def test_a_document_that_arrives_while_the_page_is_open_is_not_accepted(po
     person = await complete_applicant(portal)
     await review(admin, person)
     await upload(portal, person, "photo_id", png("another person"))
-    assert "just updated" in (await admin.press(APPROVE)).errors[0]
+    assert "changed after you opened" in (await admin.press(APPROVE)).errors[0]
     assert not is_offered(admin)
     assert "accepted" not in states(portal, person)
 
@@ -94,6 +94,7 @@ async def test_each_warning_needs_its_own_confirmation(portal, admin):
     person = await complete_applicant(portal)
     await review(admin, person)
     await portal.applicant(npi=person.form["npi"], dea_number=person.form["dea_number"])  # The page has no warning yet.
+    assert "changed after you opened" in (await admin.press(APPROVE)).errors[0]
     assert len((await admin.press(APPROVE)).errors) == 2
     assert len((await admin.press(APPROVE, {"I have checked this warning. NPI": True})).errors) == 1
     assert states(portal, person) == ["administrator", "received", "received"]

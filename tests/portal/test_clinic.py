@@ -241,7 +241,7 @@ async def test_a_supervisor_keeps_the_roster(portal):
     await browser.open("/to-do")
     await browser.follow(f"Approve or decline {new.name}")
     await browser.press("Submit decision", {"Does this person": "Yes"})
-    assert "has changed" in (await browser.send(stale)).errors[0]
+    assert "changed after you opened" in (await browser.send(stale)).errors[0]
     assert "Your delegate list has been confirmed" in (await browser.press("Confirm delegates")).text
     await browser.follow(f"Remove {left.name}")
     await browser.press("Remove delegate")

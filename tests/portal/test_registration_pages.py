@@ -156,7 +156,7 @@ async def test_an_approval_is_about_the_form_that_was_read(portal):
         RegistrationInformationSupplied, registration_id=person.id, applicant=person.form | {"npi": earlier.form["npi"]}
     )
     await browser.press("Approve", CHECKED)
-    assert earlier.name in browser.text and "just updated" in browser.text
+    assert earlier.name in browser.text and "changed after you opened" in browser.text
     await browser.press(
         "Approve",
         CHECKED | {"I have verified that the credential numbers on the closed account belong to this person": True},

@@ -16,13 +16,20 @@ from messages.errors import Invalid, Transient, Unanswered
 from messages.list import ListPage
 from messages.message import Message
 from workers.portal import wording
-from workers.portal.fields import Field, Group, Mistake
+from workers.portal.fields import Checkbox, Field, Group, Mistake
+from workers.portal.form_data import FormData
 from workers.portal.request_context import RequestContext
 from workers.portal.sending import Refused, Waiting
+from workers.portal.shown_records import fingerprint, read_fingerprints
 
 NOT_SENT = (
     "Your form was not submitted because your session expired or changed. Please review your entries and try again."
 )
+OUTDATED = (
+    "Your form was not submitted because this information changed after you opened the page. Please review the current "
+    "information and try again."
+)
+_REPLACED: Final = "This was changed after you opened the page. The current value is shown."
 WHOLE_FORM: Final = ""
 """The key in ``Form.errors`` of an error that belongs to no field."""
 _SEARCH_CHARS_MAX: Final = 200
@@ -32,6 +39,8 @@ _SEARCH_CHARS_MAX: Final = 200
 class Form:
     """One form on a page. If the request posted it, its fields are read at once.
 
+    It is refused if a record that the page has read so far has changed since the form was shown (see ``shown_records.py``).
+
     Args:
         visit: the request context, under the name that the templates use for it.
         parts: the fields, and groups of fields.
@@ -40,6 +49,8 @@ class Form:
         errors: error messages, by error code, for rejections that belong to no field.
         is_dangerous: whether the button is styled as a destructive action.
         is_carried: whether the request posted this form's inputs under another name, as a later step does.
+        ignores_changes: whether the form takes effect even if the page's records have changed, as a reply does. So does any
+            form with a file, which a refusal would lose.
     """
 
     def __init__(
@@ -52,6 +63,7 @@ class Form:
         errors: Mapping[str, str] | None = None,
         is_dangerous: bool = False,
         is_carried: bool = False,
+        ignores_changes: bool = False,
     ) -> None:
         self._context = visit
         self.parts = parts
@@ -72,14 +84,49 @@ class Form:
         self.is_unanswered = False
         """Whether RabbitMQ has confirmed a message of this form that has no outcome yet."""
         self._messages_by_code = errors or {}
+        self._initial = {name: value for name, value in (initial or {}).items() if name in self.fields}
+        has_file = any(field.widget == "file" for field in self.fields.values())
+        self._is_protected = bool(visit.shown) and not (ignores_changes or has_file)
 
         self._context.forms.append(self)
         if self.is_posted:
             self._read_posted_input()
+            self._refuse_if_outdated(visit.posted)
         elif self._context.unsent.get("_form") == name:
             self._restore_unsent_input()
+            self._refuse_if_outdated(visit.unsent)
         else:
-            self.show(initial or {})
+            self.show(self._initial)
+
+    # Outdated pages.
+
+    @property
+    def shown(self) -> dict[str, str]:
+        """Return the fingerprints that the form posts: those of the page's records, and of its own initial values."""
+        if not self._is_protected:
+            return {}
+        return self._context.shown | {name: fingerprint(value) for name, value in self._initial.items()}
+
+    def _refuse_if_outdated(self, received: FormData) -> None:
+        """Show the values that have changed in place of the user's, so that a second try does not undo them.
+
+        The user's other entries stay, except for confirmations, which were about the earlier state.
+        """
+        if not (self._is_protected and self._context.is_outdated):
+            return
+        earlier, current = read_fingerprints(received), self.shown
+        self.errors = {WHOLE_FORM: OUTDATED}
+        inputs = self.typed.multi_items()
+        for name, field in self.fields.items():
+            has_changed = earlier.get(name) != current.get(name)
+            is_confirmation = isinstance(field, Checkbox) and name not in self._initial
+            if has_changed or is_confirmation:
+                inputs = [(input_name, text) for input_name, text in inputs if _name_field(input_name) != name]
+            if has_changed:
+                value = self._initial.get(name)
+                inputs += [] if value is None else field.inputs(value)
+                self.fail(_REPLACED, name)
+        self.typed = ImmutableMultiDict(inputs)
 
     # Input.
 
@@ -114,8 +161,7 @@ class Form:
 
     def is_used(self, group: Group) -> bool:
         """Return whether a field of the group has a value or an error."""
-        # The inputs of a date are named like "born-month".
-        filled = {name.partition("-")[0] for name, value in self.typed.multi_items() if value}
+        filled = {_name_field(input_name) for input_name, text in self.typed.multi_items() if text}
         return any(field.name in filled or field.name in self.errors for field in group.fields)
 
     # Messages.
@@ -267,6 +313,11 @@ class Form:
             self.fail(wording.strip_rule_numbers(text))
         else:
             self.fail("Some information is missing or invalid. Please review your entries.")
+
+
+def _name_field(input_name: str) -> str:
+    """Return the name of an input's field. The inputs of a date are named like "born-month"."""
+    return input_name.partition("-")[0]
 
 
 def _flatten_groups(parts: tuple[Field | Group, ...]) -> Iterator[Field]:

@@ -25,7 +25,7 @@ from starlette.requests import Request
 from starlette.responses import HTMLResponse, RedirectResponse, Response
 
 from messages.answer import Answer
-from messages.errors import Invalid
+from messages.errors import BrokerAway, Invalid, Unanswered
 from messages.list import PUBLIC_LISTS, ListPage, ListRequested
 from messages.message import Message
 from messages.session import SessionChecked, SignedIn, session_hash
@@ -45,6 +45,8 @@ from workers.portal.form_data import FormData
 from workers.portal.navigation import get_home_path, list_menu_links
 from workers.portal.rendering import templates
 from workers.portal.sending import Origin, Refused, Sender, Waiting, new_form_id
+from workers.portal.session_cache import SessionCache
+from workers.portal.shown_records import fingerprint, read_fingerprints
 from workers.portal.site import Site
 from workers.server_common.client_address import get_client_address
 
@@ -98,6 +100,10 @@ class RequestContext:
     """The ``identity`` that this request has signed out, if any."""
     is_valid_sign_in: bool = field(default=False, init=False)
     """Whether the posted form was a successful step of a sign-in, which does not count against the address's limit."""
+    shown: dict[str, str] = field(default_factory=dict, init=False)
+    """The fingerprint of each record that the page has read. Its forms post them back."""
+    is_outdated: bool = field(default=False, init=False)
+    """Whether one of these records has changed since the posted or unsent form was shown."""
 
     def __post_init__(self) -> None:
         # ``of`` creates a new anonymous secret if the cookie is missing or malformed.
@@ -272,10 +278,16 @@ class RequestContext:
                 them.
         """
         fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
+        if self.posted.get("_shown"):  # This comes first, because a second click may arrive before the reply.
+            await self._sent_forms.put(self._sender.form_id, b"sent", is_of_user=self.visitor is not None)
         try:
             return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
         except Waiting:
             self.status = 202
+            raise
+        except (BrokerAway, Invalid) as error:
+            if not isinstance(error, Unanswered):  # The message may not have left, so a retry is compared again.
+                await self._sent_forms.remove(self._sender.form_id)
             raise
 
     async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
@@ -295,15 +307,29 @@ class RequestContext:
         return await self.read(ListRequested, ListPage, **query)
 
     async def read_one(self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any) -> Parsed:
-        """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found"."""
+        """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found".
+
+        The forms that the page creates afterward are refused if the row changes before they are posted.
+        """
         try:
             page = await self.read(ListRequested, ListPage, list=name, only=only, **fields)
         except Invalid:
             raise HTTPException(404) from None
         for item in page.items:
             if isinstance(item, returns):
+                await self.note_shown(f"{name} {only}", item)
                 return item
         raise HTTPException(404)
+
+    async def note_shown(self, name: str, record: object) -> None:
+        """Protect the page's forms against a change of something that does not come from ``read_one``."""
+        key = f"record.{fingerprint(name)}"
+        self.shown[key] = fingerprint(record)
+        form = self.posted if self.posted.texts else self.unsent
+        has_changed = read_fingerprints(form).get(key) not in (None, self.shown[key])
+        # The second click of a double click sees its own change. It repeats the first one's message, and gets the same reply.
+        if has_changed and not await self._sent_forms.get(self._sender.form_id):
+            self.is_outdated = True
 
     # Responses.
 
@@ -345,6 +371,10 @@ class RequestContext:
     @cached_property
     def _sender(self) -> Sender:
         return Sender(self.site, self.secret, form_id=self.posted.get("_id"), origin=self.origin)
+
+    @property
+    def _sent_forms(self) -> SessionCache:
+        return SessionCache(self.site, self.secret, topic="sent forms")
 
     def _cookie(self, name: str) -> str:
         return self.request.cookies.get(cookie_name(name, self.site.settings), "")

@@ -26,6 +26,9 @@
     for (const other of fields.filter(({ name, form }) => name === field.name && form === field.form)) {
       typed[nameOf(other)] = other[property(other)];
     }
+    // What was typed rests on the records that the page showed then, so the portal must compare with those.
+    const shown = field.form.elements._shown;
+    if (shown) typed[nameOf(shown)] = shown.value;
     const iv = crypto.getRandomValues(new Uint8Array(12));
     const locked = await crypto.subtle.encrypt({ name: "AES-GCM", iv }, key, new TextEncoder().encode(JSON.stringify(typed)));
     const stored = `${toText(iv)} ${toText(locked)}`;
@@ -42,6 +45,8 @@
     Object.assign(typed, JSON.parse(new TextDecoder().decode(await crypto.subtle.decrypt({ name: "AES-GCM", iv }, key, locked))));
     for (const field of fields.filter((field) => nameOf(field) in typed)) {
       field[property(field)] = typed[nameOf(field)];
+      const shown = field.form.elements._shown;
+      if (shown) shown.value = typed[nameOf(shown)] ?? shown.value;
       if (field[property(field)]) field.closest("details")?.setAttribute("open", "");
       field.form.dispatchEvent(new Event("restored", { bubbles: true }));
     }

@@ -6,7 +6,7 @@ Each action has a confirmation page that explains its effect, and sends one mess
 from __future__ import annotations
 
 from collections.abc import Mapping
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from datetime import timedelta
 from typing import Final
 from urllib.parse import quote
@@ -51,6 +51,7 @@ _DEACTIVATION_GROUNDS: Final = {
     "not_eligible": "No longer eligible",
     "other": "Other",
 }
+_GROUNDS: Final = _VIOLATION_GROUNDS | _DEACTIVATION_GROUNDS
 _GROUND_HINTS: Final = {ground: f"The email will say: “{text}”" for ground, text in REASON_TEXTS.items()}
 _REASON: Final = Text(
     "reason", "Explanation", hint="This will be included in the email to the user.", rows=4, is_optional=True
@@ -232,6 +233,11 @@ _ACTIONS: Final = {
         is_dangerous=True,
     ),
 }
+_CHANGE_SUSPENSION: Final = replace(
+    _ACTIONS["suspend"],
+    label="Change suspension",
+    warning="The values below will replace those of the current suspension.",
+)
 
 
 def _list_available_actions(account: ListedAccount) -> dict[str, str]:
@@ -258,9 +264,23 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
         "remove-factor": account.has_factor,
     }
     labels = {name: action.label for name, action in _ACTIONS.items() if applies[name]}
-    if any(cause.cause == "administrator" for cause in account.causes):  # An administrator has already suspended it.
-        labels["suspend"] = "Change suspension"
+    if _describe_suspension(account):
+        labels["suspend"] = _CHANGE_SUSPENSION.label
     return labels
+
+
+def _describe_suspension(account: ListedAccount) -> dict[str, object]:
+    """Return the values of an administrator's suspension of the account, which are empty if there is none."""
+    suspension = next((cause for cause in account.causes if cause.cause == "administrator"), None)
+    if suspension is None:
+        return {}
+    # The newest change comes first. A suspension for a credential has another ground.
+    decisions = (
+        {"ground": change.ground, "reason": change.reason}
+        for change in account.changes
+        if change.what == "suspended" and change.ground in _VIOLATION_GROUNDS
+    )
+    return {"until": suspension.until_on, **next(decisions, {})}
 
 
 @page("/admin/accounts", "administer")
@@ -302,7 +322,7 @@ async def show_account(context: RequestContext) -> Response:
         f"{account.first_name} {account.last_name}",
         account=account,
         acts=_list_available_actions(account),
-        grounds=_VIOLATION_GROUNDS | _DEACTIVATION_GROUNDS,
+        grounds=_GROUNDS,
         back=("Accounts", "/admin/accounts"),
     )
 
@@ -315,11 +335,14 @@ async def act_on_account(context: RequestContext) -> Response:
     account = await context.read_one("accounts", ListedAccount, context.path["account_id"])
     account_path = f"/admin/accounts/{account.account_id}"
     name = f"{account.first_name} {account.last_name}"
+    initial = dict(account)
+    if action.model is AccountSuspended and (suspension := _describe_suspension(account)):
+        action, initial = _CHANGE_SUSPENSION, suspension
     form = Form(
         context,
         *action.fields,
         button=action.label,
-        initial=dict(account),
+        initial=initial,
         is_dangerous=action.is_dangerous,
         errors=action.errors,
     )
@@ -339,5 +362,11 @@ async def act_on_account(context: RequestContext) -> Response:
             return context.redirect(account_path, f"{action.done} The account remains suspended for another reason.")
         return context.redirect(account_path, action.done)
     return context.render(
-        "accounts/decide.html", action.label, form=form, account=account, act=action, back=(name, account_path)
+        "accounts/decide.html",
+        action.label,
+        form=form,
+        account=account,
+        act=action,
+        grounds=_GROUNDS,
+        back=(name, account_path),
     )

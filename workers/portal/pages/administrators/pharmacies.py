@@ -23,9 +23,9 @@ from messages.dispenser import (
 )
 from messages.list import ListedTicket
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
-from messages.message import Email, normalize_address
+from messages.message import Email
 from workers.portal import wording
-from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Hidden, Mistake, Text
+from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Mistake, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
 from workers.portal.pages.dispensers.dispenser_request import read_registration_request
@@ -288,12 +288,6 @@ async def change_pharmacy(context: RequestContext) -> Response:
     initial = _build_initial_values(pharmacy, reopens="reopens" in context.request.query_params)
     form = Form(context, *_list_change_fields(pharmacy, context.today), button="Save changes", initial=initial)
     _validate_decision(form, pharmacy)
-    if form.is_posted and _has_outdated_contacts(form, pharmacy):
-        form.fail(
-            "The contacts were changed after you opened this page. The current contacts are now shown. Please review "
-            "them and save again."
-        )
-        form.show(form.values | _build_contact_values(pharmacy))
     if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         changed = await context.read_one("dispensers", ListedDispenser, number)
@@ -312,16 +306,8 @@ async def change_pharmacy(context: RequestContext) -> Response:
 def _build_initial_values(pharmacy: ListedDispenser, *, reopens: bool) -> dict[str, Any]:
     """Return what the form shows at first. ``reopens`` checks the boxes that undo a mistaken closing."""
     choices = {"facility": pharmacy.facility or "none", "reopens": reopens, "was_mistake": reopens}
-    return dict(pharmacy) | choices | _build_contact_values(pharmacy)
-
-
-def _build_contact_values(pharmacy: ListedDispenser) -> dict[str, Any]:
     main_contact, *additional_contacts = pharmacy.contacts or ("",)
-    return {
-        "contact_email": main_contact,
-        "further_contacts": additional_contacts,
-        "shown_contacts": _join_addresses(pharmacy.contacts),
-    }
+    return dict(pharmacy) | choices | {"contact_email": main_contact, "further_contacts": additional_contacts}
 
 
 def _list_change_fields(pharmacy: ListedDispenser, today: date) -> list[Field | Group]:
@@ -333,9 +319,6 @@ def _list_change_fields(pharmacy: ListedDispenser, today: date) -> list[Field | 
     fields += _list_detail_fields(pharmacy)
     if pharmacy.former_numbers:
         fields.append(_build_wrong_numbers_field(pharmacy.former_numbers))
-    # The form carries the contacts that it showed, so that a concurrent change can be detected. ``is_sent=False`` leaves
-    # them out of the message to the back end.
-    fields.append(Hidden("shown_contacts", is_optional=True, is_sent=False))
     return fields
 
 
@@ -381,20 +364,6 @@ def _list_detail_fields(pharmacy: ListedDispenser) -> Sequence[Field | Group]:
     )
     *identifiers_and_contacts, closed_weekdays = _DETAIL_FIELDS
     return [*identifiers_and_contacts, confirmation, closed_weekdays]
-
-
-def _has_outdated_contacts(form: Form, pharmacy: ListedDispenser) -> bool:
-    """Return whether saving the form would undo a change of the contacts that was made after it was opened."""
-    current = _join_addresses(pharmacy.contacts)
-    shown = form.values["shown_contacts"] or ""
-    further_contacts = form.values["further_contacts"] or ()
-    entered = _join_addresses([form.values["contact_email"] or "", *further_contacts])
-    return current not in (shown, entered)
-
-
-def _join_addresses(addresses: Sequence[str]) -> str:
-    """Return a text that is equal for equal sets of addresses."""
-    return " ".join(sorted({normalize_address(address) for address in addresses}))
 
 
 @page("/admin/pharmacies/{number}/exempt", "administer")

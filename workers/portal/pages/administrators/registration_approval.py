@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Mapping, Sequence
-from hashlib import sha256
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from starlette.responses import Response
@@ -11,12 +10,11 @@ from starlette.responses import Response
 from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged
 from messages.list import ListedDocument, ListedRegistration
 from workers.portal import viewed_documents
-from workers.portal.fields import Checkbox, Choice, Field, Hidden
-from workers.portal.forms import WHOLE_FORM, Form
+from workers.portal.fields import Checkbox, Choice, Field
+from workers.portal.forms import OUTDATED, WHOLE_FORM, Form
 from workers.portal.pages.applicants import registration_parts
 from workers.portal.request_context import RequestContext
 
-_CHANGED: Final = "The applicant has just updated this registration. Please review it again before approving."
 _NOT_VIEWED: Final = "Please view or download each document before you accept it."
 
 
@@ -33,29 +31,16 @@ def list_unreviewed_documents(registration: ListedRegistration) -> list[ListedDo
 def build_approval_form(context: RequestContext, registration: ListedRegistration) -> Form:
     """Return the form that approves the registration as it is shown now, and accepts its unreviewed documents."""
     unreviewed = list_unreviewed_documents(registration)
-    shown = {"form_version": registration.form_version or "", "documents": _hash_documents(registration)}
     form = Form(
         context,
-        *(Hidden(name, is_sent=False) for name in shown),
         *_build_confirmations(registration, has_unreviewed_documents=bool(unreviewed)),
         name="approve",
         button="Accept documents and approve" if unreviewed else "Approve",
-        initial=shown,
-        errors={"form_changed": _CHANGED},
+        errors={"form_changed": OUTDATED},
     )
-    if form.is_posted:
-        _reject_if_stale(form, registration, shown)
+    if form.is_posted and (obstacle := _describe_obstacle(registration)):
+        form.errors = {WHOLE_FORM: obstacle}  # The page no longer has the form, so other errors would make no sense.
     return form
-
-
-def _reject_if_stale(form: Form, registration: ListedRegistration, shown: Mapping[str, str]) -> None:
-    """Replace a posted form's errors if the registration has changed since the form was shown."""
-    if obstacle := _describe_obstacle(registration):
-        # The page no longer has the form, so its fields' errors would make no sense.
-        form.errors = {WHOLE_FORM: obstacle}
-    elif any(form.values[name] != value for name, value in shown.items()):
-        form.errors = {WHOLE_FORM: _CHANGED}
-        form.show(shown)  # The page shows the new details now, so it asks for the confirmations again.
 
 
 def _describe_obstacle(registration: ListedRegistration) -> str:
@@ -73,15 +58,6 @@ def _describe_obstacle(registration: ListedRegistration) -> str:
     if unresolved_needs:
         return "This registration was not approved, because something is missing. See the list under “Decision”."
     return ""
-
-
-def _hash_documents(registration: ListedRegistration) -> str:
-    """Return a value that changes when a document is added, or when a replacement is requested."""
-    return _hash(repr([(upload.document_id, upload.state == "deficient") for upload in registration.documents]))
-
-
-def _hash(text: str) -> str:
-    return sha256(text.encode()).hexdigest()[:16]
 
 
 def _build_confirmations(registration: ListedRegistration, *, has_unreviewed_documents: bool) -> Iterator[Field]:
@@ -102,10 +78,9 @@ def _build_confirmations(registration: ListedRegistration, *, has_unreviewed_doc
         for warning in warnings
         if warning.code != "closed_account"
     ]
-    for text in dict.fromkeys(texts):
-        # The name depends on the text, so that a warning that appears after the page was shown is not confirmed.
+    for position, text in enumerate(dict.fromkeys(texts), 1):
         yield Checkbox(
-            f"warning_{_hash(text)}",
+            f"warning_{position}",
             f"I have checked this warning. {text}",
             is_sent=False,
             errors={"missing": "Confirm that you have checked this warning."},

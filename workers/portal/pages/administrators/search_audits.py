@@ -146,6 +146,7 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
             errors={"missing": "Enter the reason for this audit."},
         ),
         button="Run audit",
+        ignores_changes=True,
         name="search",
         initial={
             "period.from_on": context.today - _DEFAULT_PERIOD,

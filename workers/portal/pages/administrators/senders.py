@@ -29,9 +29,9 @@ async def choose_senders(context: RequestContext) -> Response:
         errors=errors,
     )
     # The first form adds a typed username. The other two are the buttons beside each listed sender.
-    login_form = Form(context, login_field, button="Authorize submitter", name="login")
-    allow_form = Form(context, Hidden("sender"), name="allow")
-    stop_form = Form(context, Hidden("sender"), name="stop")
+    login_form = Form(context, login_field, button="Authorize submitter", name="login", ignores_changes=True)
+    allow_form = Form(context, Hidden("sender"), name="allow", ignores_changes=True)
+    stop_form = Form(context, Hidden("sender"), name="stop", ignores_changes=True)
     for form in (login_form, allow_form, stop_form):
         if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
             sender = form.values["sender"]

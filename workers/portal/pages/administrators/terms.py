@@ -23,6 +23,8 @@ async def list_versions(context: RequestContext) -> Response:
 async def publish(context: RequestContext) -> Response:
     """Publish a version. The form begins with the text that is in force."""
     in_force = (await context.read_list("terms", state="in_force")).items
+    latest = next((terms for terms in (await context.read_list("terms")).items if isinstance(terms, ListedTerms)), None)
+    await context.note_shown("latest terms", latest)
     form = Form(
         context,
         Text(
@@ -51,4 +53,8 @@ async def publish(context: RequestContext) -> Response:
             f"The terms have been published with an effective date of {format_date(form.values['effective_on'])}.",
         )
     lead = "From the effective date on, every user must accept the new terms when they sign in or open a report from an EHR."
+    if latest:
+        lead += (
+            f" Version {latest.version} is the latest, with an effective date of {format_date(latest.effective_on)}."
+        )
     return context.render("form.html", "Publish new terms", form=form, lead=lead, back=("Terms of use", "/admin/terms"))

@@ -10,8 +10,8 @@ from starlette.responses import Response
 from messages.approval import ApprovalSupervisorDecided
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.list import DelegateLink, EndedLink, LinkedPerson
-from workers.portal.fields import Choice, Hidden, Text
-from workers.portal.forms import Form
+from workers.portal.fields import Choice, Text
+from workers.portal.forms import OUTDATED, Form
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
 
@@ -64,20 +64,13 @@ async def show_roster(context: RequestContext) -> Response:
     if "delegate" in context.user.rights:
         return context.render("delegates/supervisors.html", "Supervisors", supervisors=links)
     approved = [link for link in links if link.state == "approved"]
-    addresses = " ".join(link.delegate.email for link in approved)
-    changed_error = "Your delegate list has changed since you opened this page. Please review it and confirm again."
-    form = Form(
-        context,
-        Hidden("shown", is_sent=False, is_optional=True),
-        button="Confirm delegates",
-        errors={"not_on_roster": changed_error, "incomplete": changed_error},
-    )
-    shown_addresses = (form.values.get("shown") or "").split()
-    if await form.send(DelegateConfirmed, delegates=shown_addresses):
+    addresses = [link.delegate.email for link in approved]
+    await context.note_shown("delegates", addresses)
+    form = Form(context, button="Confirm delegates", errors={"not_on_roster": OUTDATED, "incomplete": OUTDATED})
+    if await form.send(DelegateConfirmed, delegates=addresses):
         return context.redirect(
             "/delegates", "Your delegate list has been confirmed. We will email you when your next confirmation is due."
         )
-    form.show({"shown": addresses})
     pending = [link for link in links if link.state == "asked"]
     return context.render("delegates/roster.html", "Delegates", asked=pending, approved=approved, form=form)
 
@@ -145,6 +138,7 @@ async def decide_link(context: RequestContext) -> Response:
         raise HTTPException(404)
     if not isinstance(link, DelegateLink) or link.state != "asked":
         return context.render("delegates/decided.html", "No action needed", link=link, back=_BACK)
+    await context.note_shown("delegate request", link)
     question = Choice(
         "decision", "Does this person work for you?", options={"approve": "Yes, approve", "refuse": "No, decline"}
     )
