@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import random
+import secrets
 import statistics
 import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
@@ -194,6 +195,7 @@ class _Users:
         password = VAULT.sealing_key.seal(
             PASSWORD, sender=self.portal.user, kind=kind, message_id=message_id, sealed_at=now()
         )
-        login = AccountLoginAttempted(address=f"d{number % DOCTORS}@example.org", password=password)
+        address = f"d{number % DOCTORS}@example.org"
+        login = AccountLoginAttempted(address=address, password=password, session=secrets.token_hex(32))
         answer = await self.portal.ask(login, message_id=message_id)
         assert answer.status == "accepted", answer

@@ -15,6 +15,7 @@ import email.policy
 import hashlib
 import json
 import re
+import secrets
 import time
 import uuid
 from datetime import UTC, datetime
@@ -91,8 +92,9 @@ async def register_and_approve(client: "Client") -> None:
     decision = {"registration_id": registration_id, "administrator": ADMINISTRATOR, "decision": "approve"}
     await client.send("approval.administrator_decided", decision)
 
-    # 6. The new user signs in.
-    reply = await client.send("account.login_attempted", {"address": address}, password=PASSWORD)
+    # 6. The new user signs in. A portal would keep the session's secret in a cookie, and ask the user to set up MFA.
+    session = hashlib.sha256(secrets.token_bytes(32)).hexdigest()
+    reply = await client.send("account.login_attempted", {"address": address, "session": session}, password=PASSWORD)
     account = reply["result"]
     print(f"Signed in as {address} ({account['role']}). The password expires on {account['password_expires_on']}.")
 

@@ -4,6 +4,7 @@ It uses only the `pmp` command and the HTTP API. Replace the calls of ``site.sen
 """
 
 import base64
+import hashlib
 import json
 import os
 import re
@@ -112,7 +113,8 @@ def test_an_approved_applicant_is_reminded_of_the_password(site: Site) -> None:
     )
     assert "Robin" in site.wait_for_email("registration.approved", address)
 
-    account = site.send("account.login_attempted", address=address, password=password)["result"]
+    session = hashlib.sha256(os.urandom(32)).hexdigest()
+    account = site.send("account.login_attempted", address=address, password=password, session=session)["result"]
     day = date.fromisoformat(account["password_expires_on"]) - timedelta(days=3)
     preview = site.run("sweep", "password_expiry", "--dry-run", "--show", "--on", day.isoformat(), "--to", address)
     (reminder,) = preview["emails"]

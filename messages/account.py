@@ -123,8 +123,8 @@ class AccountLoginAttempted(FromAddress):
 
     after_failover = "momentary"
     refusals = codes(
-        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active",
-        "password_not_readable", "session_in_use", "session_over", "wrong",
+        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "factor_required", "locked",
+        "not_active", "password_not_readable", "session_in_use", "session_over", "wrong",
     )  # fmt: skip
     events = publishes("account.locked")
     returns = LoginResult
@@ -140,7 +140,8 @@ class AccountLoginSucceeded(FromAddress):
 
     after_failover = "momentary"
     refusals = codes(
-        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "locked", "not_active", "wrong",
+        "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "factor_required", "locked",
+        "not_active", "wrong",
     )  # fmt: skip
     events = publishes("account.locked")
     returns = AcceptedLogin

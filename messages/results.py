@@ -44,10 +44,12 @@ class AcceptedLogin(Result):
 
 
 class RefusedLogin(Result):
-    """The details of the error codes `locked` and `expired`."""
+    """The details of the error codes `locked`, `expired` and `factor_required`."""
 
     locked_until: datetime | None = None
     expired_on: date | None = None
+    account_id: str | None = None
+    """The account that must set up multi-factor authentication (MFA)."""
 
 
 class StoredPassword(Result):

@@ -1,7 +1,7 @@
 """Handle logins, and the MFA codes that complete them (rules 34–37, 122).
 
 A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
-password gets the last two replies or is asked for an MFA code. Unknown email addresses are counted and locked like
+password gets the last two replies or is asked for MFA. Unknown email addresses are counted and locked like
 known ones, so that a reply does not reveal who has an account.
 
 The "owner" of an address is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
@@ -118,12 +118,14 @@ async def check_repeated_login(context: AnyContext, first_result: Mapping[str, J
 
 
 async def _check_account_still_admitted(context: AnyContext, account_id: JsonValue) -> None:
-    """Refuse a duplicate if its account has since lost the address, become unusable, or enrolled in MFA."""
+    """Refuse a duplicate if its account has since lost the address, become unusable, or gained or lost its MFA."""
     account = await accounts.find_by_address(context.tx, context.message.address)
     if account is None or account.account_id != account_id:
         raise _WRONG_LOGIN
     _check_usable(context, account)
-    if context.message.code is None and await factors.get(context.tx, account.account_id) is not None:
+    if await factors.get(context.tx, account.account_id) is None:
+        _check_mfa_not_bypassed(context, account)
+    elif context.message.code is None:
         raise _CODE_REQUIRED
 
 
@@ -214,6 +216,17 @@ def _check_usable(context: AnyContext, account: Account) -> None:
         raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
 
 
+def _check_mfa_not_bypassed(context: AnyContext, account: Account) -> None:
+    """Refuse the login of an account without MFA, unless it starts a session, which has no permissions until MFA is set up."""
+    has_session = isinstance(context.message, AccountLoginAttempted) and context.message.session is not None
+    if context.policy.second_factor_required and not has_session:
+        text = (
+            "Multi-factor authentication (MFA) must be set up first (rule 122). "
+            "Send account.factor_added with this account_id, and then sign in with a code."
+        )
+        raise Refuse("factor_required", text, field="code", is_kept=True, result={"account_id": account.account_id})
+
+
 async def _check_account_and_code(
     context: AnyContext, account: Account, code: str | None, session_hash: str | None
 ) -> Done:
@@ -228,6 +241,8 @@ async def _check_account_and_code(
                 )
             raise _CODE_REQUIRED
         await consume_mfa_code(context, account, factor, code)
+    else:
+        _check_mfa_not_bypassed(context, account)
     if session_hash is None:
         return await _complete_login(context, account, session=None)
     session = await start_session(

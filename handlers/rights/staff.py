@@ -25,9 +25,6 @@ async def check_staff(context: Context, address: str, field: str) -> None:
     """Refuse the message unless the address belongs to support staff or an administrator (rule 73)."""
     support_staff = context.programme.support_staff
     address_status = await classify_address(context, address)
-    # If the settings name no support staff, any address that never had an account is accepted.
-    if address_status == "nothing" and not support_staff:
-        return
     if not is_address_allowed(address_status, address, (*support_staff, *context.programme.administrators)):
         raise Refuse(
             "not_an_administrator",

@@ -138,7 +138,7 @@ class _Writer:
             f"ticket {name} opened", f"event ticket.opened {name}", f"email ticket.opened to {name}",
         )  # fmt: skip
         if self.chance.random() < 1 / 3 and message_id == name:
-            step = {"ticket_id": name, "actor": "support@example.org", "answer": "Try again."}
+            step = {"ticket_id": name, "actor": "administrators@example.org", "answer": "Try again."}
             self.send(
                 f"{name}.1", "ticket.answered", step, f"message {name}.1 done", f"answer accepted for {name}.1",
                 f"ticket {name} answered", f"event ticket.answered {name}", f"email ticket.answered to {name}",

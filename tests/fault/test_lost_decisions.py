@@ -30,7 +30,7 @@ from workers.consumer.deferred import DeferredProcessor
 from workers.recovery.lost_commit_recovery import LostCommitRecovery
 from workers.scheduler.scheduler import Scheduler
 
-STAFF = {"actor": "support@example.org"}
+STAFF = {"actor": "administrators@example.org"}
 
 
 def pharmacy(number, **fields):

@@ -29,7 +29,7 @@ from workers.consumer.attempt import Attempt
 from workers.recovery.journal_replay import Replay
 
 SUSPENDED = ADMINISTRATOR | {"ground": "other"}
-STAFF = {"actor": "support@example.org"}
+STAFF = {"actor": "administrators@example.org"}
 PHARMACY = {"dea": "AB1234563", "name": "EXAMPLE", "dispenser_kind": "pharmacy", "contact_email": "rx@example.org"}
 CLOCK_ERRORS = {"right": timedelta(0), "slow": timedelta(minutes=-3), "fast": timedelta(minutes=3), "absent": None}
 

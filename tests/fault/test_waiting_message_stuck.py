@@ -14,7 +14,7 @@ async def test_a_waiting_message_that_never_ends_becomes_a_dead_letter(file_site
     file_site.more = {"PMP_HANDLER_SECONDS": "1.5", "PMP_LEASE_SECONDS": "5"}
     worker = await file_site.start("worker")
     async with Publisher(file_site.amqp_url, app_id="portal") as portal:
-        await portal.publish(TicketAnswered(ticket_id="t1", actor="support@example.org", answer=STUCK))
+        await portal.publish(TicketAnswered(ticket_id="t1", actor="administrators@example.org", answer=STUCK))
         await until(lambda: file_site.counted.states() == {"waiting": 1}, "it waits for its ticket")
         await portal.publish(example_ticket("t1"))
         await until(lambda: file_site.counted.tickets() == ["t1"], "the ticket has come")

@@ -31,21 +31,23 @@ def opened(name: str = "T-1", category: Category = "high") -> TicketOpened:
     )  # fmt: skip
 
 
-def recategorised(category: Category, name: str = "T-1") -> TicketRecategorised:
+def recategorised(category: Category, name: str = "T-1", actor: str = "a@example.org") -> TicketRecategorised:
     """Return a change of the ticket's category."""
-    return TicketRecategorised(ticket_id=name, actor=STAFF, category=category, reason=SECRET)
+    return TicketRecategorised(ticket_id=name, actor=actor, category=category, reason=SECRET)
 
 
-def ticket_acts(name: str = "T-1", *, category: Category = "low") -> dict[tickets.Act, Message]:
+def ticket_acts(
+    name: str = "T-1", *, category: Category = "low", actor: str = "a@example.org"
+) -> dict[tickets.Act, Message]:
     """Return one message of each kind about tickets."""
     return {
-        "answered": TicketAnswered(ticket_id=name, actor=STAFF, answer=SECRET),
-        "recategorised": recategorised(category, name),
-        "assigned": TicketAssigned(ticket_id=name, actor=STAFF, assignee="ana@example.org"),
-        "escalated": TicketEscalated(ticket_id=name, actor=STAFF, target="vendor", reason=SECRET),
-        "resolved": TicketResolved(ticket_id=name, actor=STAFF, resolution=SECRET),
-        "closed": TicketClosed(ticket_id=name, actor=STAFF, reason=SECRET),
-        "reopened": TicketReopened(ticket_id=name, actor=STAFF, reason=SECRET),
+        "answered": TicketAnswered(ticket_id=name, actor=actor, answer=SECRET),
+        "recategorised": recategorised(category, name, actor),
+        "assigned": TicketAssigned(ticket_id=name, actor=actor, assignee="ana@example.org"),
+        "escalated": TicketEscalated(ticket_id=name, actor=actor, target="vendor", reason=SECRET),
+        "resolved": TicketResolved(ticket_id=name, actor=actor, resolution=SECRET),
+        "closed": TicketClosed(ticket_id=name, actor=actor, reason=SECRET),
+        "reopened": TicketReopened(ticket_id=name, actor=actor, reason=SECRET),
         "reply_received": TicketReplyReceived(ticket_id=name, reply=SECRET),
     }
 

@@ -29,7 +29,7 @@ _PHARMACY = {
     "dispenser_kind": "pharmacy", "contact_email": "pharmacy@example.org", "contact_phone": "860-555-0123",
 }  # fmt: skip
 _DSP01 = {"new": "00", "revise": "01", "void": "02"}
-_ACTOR = "support@example.org"
+_ACTOR = "administrators@example.org"
 
 
 class Step(NamedTuple):

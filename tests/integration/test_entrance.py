@@ -153,7 +153,7 @@ async def test_a_password_in_plain_text_is_sealed_before_it_leaves(client: Clien
 async def test_a_message_that_waits_is_taken_but_has_no_result_yet(client: Client, site: SubprocessSite) -> None:
     """The client gets an address for the result."""
     await site.start()
-    body = b'{"ticket_id": "t9", "actor": "bo@example.org"}'
+    body = b'{"ticket_id": "t9", "actor": "administrators@example.org"}'
     waits = await client.send("/messages/ticket.closed", body, key="c1")
     assert (waits.status, waits.body["status"], waits.headers["location"]) == (202, "waiting", "/answers/c1")
     polled = await client.send("/answers/c1")

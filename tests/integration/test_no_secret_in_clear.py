@@ -117,7 +117,7 @@ async def test_rule_38_no_secret_stands_in_clear(own_broker: Broker, tmp_path: P
 
 
 async def _journey(site: SubprocessSite, portal: Portal) -> list[str]:
-    for password, heard in ((PASSWORD, ("accepted", None)), (WRONG, ("refused", "wrong"))):
+    for password, heard in ((PASSWORD, ("refused", "factor_required")), (WRONG, ("refused", "wrong"))):
         sealed = portal.seal(password, AccountLoginAttempted)
         answer = await portal.ask(AccountLoginAttempted(address=ROBIN, password=sealed))
         assert (answer.status, answer.code) == heard

@@ -162,7 +162,7 @@ async def _dead_letters_and_waiting_messages_take_effect(site):
 
 async def _can_log_in(site, address, password):
     answer = await site.send("account.login_attempted", {"address": address, "password": password})
-    return answer["status"] == "accepted"
+    return answer.get("code") == "factor_required"  # Only the right password gets this far.
 
 
 async def _patients_are_as_they_were(site):

@@ -37,7 +37,7 @@ async def test_only_a_named_broker_user_may_use_the_old_sealing(tmp_path):
         login = partial(old_message, site, "account.login_attempted", {"address": "doctor@example.org"}, story.PASSWORD)
         named, other, moved = login(), login(sender="clerk"), login(message_id="another")
         await site.processor.process(Attempt([named, other, moved], site.clock.now))
-        assert (await answer_to(site, named))["status"] == "accepted"
+        assert (await answer_to(site, named))["code"] == "factor_required"
         refusal = await answer_to(site, other)
         assert refusal["code"] == "password_not_readable"
         assert SETTING in refusal["text"]

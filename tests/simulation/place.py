@@ -20,9 +20,9 @@ from workers.settings import Settings
 
 POLICY: Mapping[str, object] = {
     "mails_per_recipient_hour": 10_000, "invite_unregistered": True, "alert_prescribers": 6, "alert_dispensers": 7,
-    "alert_opioid_with_benzodiazepine": True, "alert_daily_mme": 90,
+    "alert_opioid_with_benzodiazepine": True, "alert_daily_mme": 90, "second_factor_required": False,
 }  # fmt: skip
-"""What this programme wants otherwise than by default: no mail is held back for its number, rules 5 and 29 are switched on."""
+"""What this programme wants otherwise than by default: no limit on emails, rules 5 and 29 switched on, and optional MFA."""
 
 
 def emptied(folder: Path) -> None:

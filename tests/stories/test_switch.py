@@ -69,7 +69,9 @@ async def test_a_state_switches(settle_anywhere, tmp_path):
         link = re.search(r"/reset/(\w+)#(\S+)", (await system.reads_one(address, "Reset your password")).text)
         await system.portal.does(AccountPasswordReset, reset_id=link[1], token=Secret(link[2]), password=PASSWORD)
     assert await system.portal.is_refused(AccountLoginAttempted, address=MAX, password=PASSWORD) == "not_active"
-    lee = (await system.portal.does(AccountLoginAttempted, address=LEE, password=PASSWORD))["account_id"]
+    lee = (await system.portal.does(AccountLoginAttempted, address=LEE, password=PASSWORD, session="5e" * 32))[
+        "account_id"
+    ]
     history = await opens(
         system, HistoryRequested, message_id="m-1", request_id="P-1", requester=lee, on_behalf_of="U-1002",
         is_current_patient=True, patient=robin("Quillfeather"),

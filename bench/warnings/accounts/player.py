@@ -375,7 +375,8 @@ async def _open_empty_store(location: str) -> AsyncIterator[Any]:
 
 async def _play(script: dict[str, Any]) -> list[Any]:
     """Return the result of each step."""
-    known_settings = {name: value for name, value in script["settings"].items() if name in Policy.model_fields}
+    settings = script["settings"] | {"second_factor_required": False}
+    known_settings = {name: value for name, value in settings.items() if name in Policy.model_fields}
     programme = replace(example_programme(), policy=Policy.model_validate_json(json.dumps(known_settings)))
     handlers()  # This imports every type of message, so that ``decode`` knows them.
     results = []

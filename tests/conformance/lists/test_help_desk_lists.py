@@ -11,7 +11,7 @@ from messages.approval import ApprovalAgencyListReceived, ApprovalTrainingComple
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from messages.ticket import TicketClosed, TicketEscalated, TicketOpened, TicketReplyReceived, TicketResolved
-from tests.helpers.histories import SearchOffice
+from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.lists import ADMINISTRATOR, read, refused
 from tests.helpers.people import OFFICER, open_account
 
@@ -20,7 +20,7 @@ STAFF = "help@vendor.example.org"
 
 @pytest.fixture
 def office(store):
-    return SearchOffice(store)
+    return SearchOffice(store, replace(OFFICE, support_staff=(STAFF,)))
 
 
 async def do(office, *messages):

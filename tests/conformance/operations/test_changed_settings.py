@@ -29,7 +29,7 @@ NEW_PASSWORD = "Other-Horse"
 
 def restart(bench, **settings):
     """Use these settings from now on, and the defaults for all others."""
-    bench.programme = replace(bench.programme, policy=Policy(**settings))
+    bench.programme = replace(bench.programme, policy=Policy(second_factor_required=False, **settings))
 
 
 @pytest.fixture

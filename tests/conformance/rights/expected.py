@@ -17,7 +17,7 @@ WITHOUT_ACCOUNT = {"stranger", "applicant", "rejected", "named"}
 EVERYBODY = ACTIVE | SUSPENDED | CLOSED | WITHOUT_ACCOUNT
 
 ADMINISTRATORS = {"admin", "named"}  # rules 10, 20
-STAFF = ADMINISTRATORS | WITHOUT_ACCOUNT  # rule 73, at a site that does not list its staff
+STAFF = ADMINISTRATORS  # rule 73, at a site that lists no support staff
 HISTORY_READERS = CLINICIANS | WITH_CASE | {"admin"}  # rules 94–101
 
 SENDER = {}

@@ -44,6 +44,7 @@ def address(sort):
 
 PROGRAMME = replace(
     OFFICE,
+    policy=OFFICE.policy.model_copy(update={"second_factor_required": False}),
     vault=quick_vault(),
     administrators=tuple(map(address, ("named", "suspended_admin", "revoked_admin", "moved_admin"))),
 )

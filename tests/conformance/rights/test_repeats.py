@@ -9,6 +9,8 @@ from datetime import datetime, timedelta
 
 import pytest
 
+from handlers.context import Programme
+from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
 from messages.codec import Limits
@@ -34,13 +36,14 @@ class Portal:
     store: Store
     threads: ThreadPoolExecutor
     now: datetime = NOW
+    programme: Programme = PROGRAMME
     private: list[str] = field(default_factory=list)
 
     async def send(self, message, message_id):
         async def keep(_, answer):
             self.private.append(answer)
 
-        programme = replace(PROGRAMME, publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS}))
+        programme = replace(self.programme, publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS}))
         processor = Processor(self.store, programme, lambda: self.now, self.threads, Limits(), send_privately=keep)
         await Quarantine(processor).process([Delivery(enveloped(message, message_id), False)])
         stored = await rows(self.store, "SELECT facts FROM outbox WHERE channel = 'answer'")
@@ -161,6 +164,13 @@ async def test_a_repeated_login_does_not_outlast_its_session_or_skip_a_new_facto
         "status"
     ] == "accepted"
     assert (await portal.send(plain, "m1"))["code"] == "code_required"
+
+
+async def test_a_repeated_login_does_not_skip_the_setup_of_mfa(portal):
+    login = message_of("account.login_succeeded", "address", "physician")
+    assert (await portal.send(login, "m1"))["status"] == "accepted"
+    portal.programme = replace(PROGRAMME, policy=Policy())
+    assert (await portal.send(login, "m1"))["code"] == "factor_required"
 
 
 async def test_a_repeated_decision_keeps_its_answer(portal):

@@ -13,7 +13,7 @@ from tests.simulation.story.cast import PHARMACIST, Cast, Person
 from tests.simulation.story.people import People
 from tests.simulation.story.script import CHIEF, DEPUTY, Script
 
-STAFF = "staff@pmp.example.org"
+STAFF = DEPUTY
 CATEGORIES: tuple[t.Category, ...] = ("critical", "high", "medium", "low")
 
 

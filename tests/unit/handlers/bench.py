@@ -56,9 +56,9 @@ OPTIONAL = frozenset(Applicant.model_fields) - {"first_name", "last_name"}
 
 
 def example_programme(**numbers: Any) -> Programme:
-    """Return a programme with its own key and a fast password hash."""
+    """Return a programme with its own key and a fast password hash. A password alone is enough to sign in."""
     return Programme(
-        Policy(**numbers),
+        Policy(**{"second_factor_required": False} | numbers),
         quick_vault(),
         ("a@example.org", "b@example.org"),
         {"gateway": "files@example.org"},

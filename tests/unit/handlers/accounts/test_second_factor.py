@@ -6,6 +6,7 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from handlers.outcomes import DONE, Done
+from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.secrets.one_time_codes import find_time_step, generate_code
 from messages.account import AccountDeactivated, AccountFactorRemoved, AccountLoginSucceeded
@@ -21,6 +22,11 @@ RFC_6238 = {
     20000000000: "65353130",
 }  # fmt: skip
 """Appendix B, SHA-1. A code of six digits is the end of the one with eight."""
+
+
+@pytest.fixture(autouse=True)
+def default_policy(bench):
+    bench.programme = replace(bench.programme, policy=Policy())
 
 
 @pytest.fixture
@@ -44,7 +50,6 @@ def test_codes_are_those_of_rfc_6238_and_may_be_one_step_off(seconds, code):
 
 async def test_a_new_user_can_sign_in_to_enroll_and_has_no_rights_before(bench):
     await open_as(bench, "REG-1", "Admin", email=ROBIN)
-    assert isinstance(await sign_in(bench, None), Done)
     await sign_in(bench, "one")
     await sign_in(bench, "other")
     user = await who(bench)
@@ -90,6 +95,21 @@ async def test_rule_122_every_login_needs_a_code_that_works_once(enrolled):
     assert isinstance(
         await bench.send(AccountLoginSucceeded(address=ROBIN, code=bench.seal(generate_code(SEED, bench.now)))), Done
     )
+
+
+async def test_rule_122_a_login_without_a_session_asks_for_the_setup(bench):
+    await bench.open_account()
+    wrong = await sign_in(bench, None, password="No-Horse")
+    assert (wrong.code, wrong.result) == ("wrong", None)
+    for refusal in (
+        await sign_in(bench, None),
+        await sign_in(bench, None, code="123456"),
+        await bench.send(AccountLoginSucceeded(address=ROBIN)),
+    ):
+        assert (refusal.code, refusal.result) == ("factor_required", {"account_id": "REG-1"})
+    assert await bench.send(factor_added(bench)) == DONE
+    bench.now += timedelta(seconds=30)
+    assert isinstance(await sign_in(bench, None, code=generate_code(SEED, bench.now)), Done)
 
 
 async def test_a_recovery_code_works_once_and_a_reset_skips_nothing(enrolled):

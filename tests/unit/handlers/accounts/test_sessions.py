@@ -1,12 +1,10 @@
 """Sessions begin with a login or a link, and end with time or with the user's access."""
 
-from dataclasses import replace
 from datetime import timedelta
 
 import pytest
 
 from handlers.outcomes import DONE, Done
-from handlers.program.policy import Policy
 from messages.account import (
     AccountDeactivated,
     AccountEmailChangeConfirmed,
@@ -23,11 +21,6 @@ from tests.helpers.sessions import sign_in, who
 from tests.unit.handlers.bench import PASSWORD
 
 BY = {"account_id": "REG-1", "administrator": "a@example.org"}
-
-
-@pytest.fixture(autouse=True)
-def without_factors(bench):
-    bench.programme = replace(bench.programme, policy=Policy(second_factor_required=False))
 
 
 async def move(bench):

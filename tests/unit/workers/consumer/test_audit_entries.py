@@ -91,15 +91,15 @@ ENTRIES = {
     "review.case_opened": ("REG-1", "REG-1"),
     "review.recorded": ("REG-1", "a177c0a20150a811ff5a5316374fe94a"),
     "review.requested": ("REG-1", "0123456789abcdef0123456789abcdef"),
-    "ticket.answered": ("support@example.org", "T-4711"),
-    "ticket.assigned": ("support@example.org", "T-4711"),
-    "ticket.closed": ("support@example.org", "T-4711"),
+    "ticket.answered": ("administrators@example.org", "T-4711"),
+    "ticket.assigned": ("administrators@example.org", "T-4711"),
+    "ticket.closed": ("administrators@example.org", "T-4711"),
     "ticket.escalated": ("administrators@example.org", "T-4711"),
     "ticket.opened": ("bo@example.org", "T-4711"),
-    "ticket.recategorised": ("support@example.org", "T-4711"),
-    "ticket.reopened": ("support@example.org", "T-4711"),
+    "ticket.recategorised": ("administrators@example.org", "T-4711"),
+    "ticket.reopened": ("administrators@example.org", "T-4711"),
     "ticket.reply_received": ("", "T-4711"),
-    "ticket.resolved": ("support@example.org", "T-4711"),
+    "ticket.resolved": ("administrators@example.org", "T-4711"),
 }
 """Kind → the person and the record in the entry of its sample. A new kind needs no line."""
 

@@ -23,7 +23,9 @@ SAMPLES = Path(__file__).parents[4] / "messages" / "samples"
 
 def act(name: str, ticket_id: str = "T-1", message_id: str = "") -> Envelope:
     """Something is done about a ticket."""
-    return enveloped(dict(ticket_acts(ticket_id))[name], message_id or f"m-{name}-{ticket_id}")  # type: ignore[index]
+    return enveloped(
+        dict(ticket_acts(ticket_id, actor="administrators@example.org"))[name], message_id or f"m-{name}-{ticket_id}"
+    )  # type: ignore[index]
 
 
 def history(bench: ProcessorBench) -> list[str]:

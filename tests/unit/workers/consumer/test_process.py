@@ -176,7 +176,7 @@ async def test_what_a_neighbour_changed_is_prepared_anew(bench: ProcessorBench) 
     password = sealed(bench, "Right-Horse", AccountPasswordSet, "m1")
     change = AccountPasswordSet(account_id="DR-1", password=password)
     password = sealed(bench, "Right-Horse", AccountLoginAttempted, "m2")
-    login = AccountLoginAttempted(address="dr-1@example.org", password=password)
+    login = AccountLoginAttempted(address="dr-1@example.org", password=password, session="5e" * 32)
     await bench.process(enveloped(change, "m1"), enveloped(login, "m2"), ticket("t1"))
     assert bench.counted.states() == {"done": 3}
 

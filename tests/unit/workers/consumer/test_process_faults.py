@@ -50,7 +50,7 @@ async def test_a_deferred_message_that_ends_the_process_is_dead_after_its_lost_t
 
 async def test_a_retry_whose_commit_was_not_confirmed_takes_effect_once(bench: ProcessorBench) -> None:
     """The attempt has deferred the message again. It must not handle it after all, because the next attempt does."""
-    await bench.process(enveloped(ticket_acts("T-1")["answered"], "m-answer"))
+    await bench.process(enveloped(ticket_acts("T-1", actor="administrators@example.org")["answered"], "m-answer"))
     bench.clock.later(minutes=2)
     lease_and_commit = [None, Fault(StoreAway("The connection was lost."), committed=True)]
     relay = DeferredProcessor(replace(bench.processor, store=FaultyStore(bench.store, lease_and_commit)), 120)
