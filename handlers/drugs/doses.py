@@ -145,11 +145,10 @@ def _compute_dose_from_units(drug: Drug, opioid: str, strength: Amount, count: D
 
 
 def _find_mme_factor(opioid: str, drug: Drug) -> Decimal | None:
-    """Return the MME of one milligram. A drug without a form counts as oral if the CDC's guideline has its opioid."""
+    """Return the MME of one milligram. It is unknown without a route, because an injection has another factor."""
     form = drug.composition.form
     guideline_factors = load_mme_factors()
-    counts_as_oral = drug.route == "oral" or not (drug.route or form)
-    if counts_as_oral and opioid in guideline_factors:
+    if drug.route == "oral" and opioid in guideline_factors:
         return guideline_factors[opioid]
     route = drug.route
     if opioid == "fentanyl" and route == "oral":

@@ -289,7 +289,7 @@ def classify_operator_entry(entry: Drug) -> Classification:
     """Classify an entry whose schedule, class and composition are as an operator typed them.
 
     Raises:
-        WrongValue: The schedule is not valid, or the class looks misspelled.
+        WrongValue: The schedule is not valid, the class looks misspelled, or a strength has no form.
     """
     schedule = read_schedule(entry.schedule)
     if schedule is None:
@@ -299,6 +299,8 @@ def classify_operator_entry(entry: Drug) -> Classification:
         similar_classes = get_close_matches(drug_class, CLASSES, n=1, cutoff=_MISSPELLING_SIMILARITY)
         if similar_classes:
             raise WrongValue("class", f"is not recognized; enter {similar_classes[0]} if that is what you meant")
+    if entry.composition.strength and not entry.composition.form:
+        raise WrongValue("form", "is required with a strength, such as tablet, oral solution or injection")
     # Clearing ``amounts`` makes ``complete_drug`` derive all dependent fields again.
     entry = replace(entry, schedule=schedule, drug_class=drug_class, amounts=None)
     drug = complete_drug(entry)

@@ -169,7 +169,7 @@ def test_a_product_has_its_unit():
         ("Oxycodone HCl", "30MG", "Tablet", "135"),
         ("oxycodone", "5 mg/5 ml", "solution", "4.5"),
         ("oxycodone", "5-325 mg", "tab", "22.5"),
-        ("Oxycodone-APAP", "5-325mg", "", "22.5"),
+        ("Oxycodone-APAP", "5-325mg", "tab", "22.5"),
         ("Acetaminophen and Codeine Phosphate", "300 mg/30 mg", "tablet", "13.5"),
         ("hydrocodone/acetaminophen", "7.5 mg/325 mg/15 mL", "solution", "1.5"),
         ("morphine", "10 mg per 3 mL", "Oral Solution", "10"),
@@ -194,6 +194,15 @@ def test_a_typed_strength_is_understood_whole_or_reported(ingredient, strength, 
     assert (typed.drug.schedule, typed.drug.drug_class) == ("II", "opioid")
     assert daily_dose(typed.drug, "9", "", 3).mme == (mme and Decimal(mme))
     assert ("strength" in kinds(typed)) == (mme is None)
+
+
+def test_a_strength_without_a_form_is_refused_and_a_stored_one_has_no_dose():
+    typed = entry("hydromorphone", "2 mg/mL", "", "CII", "Opioid")
+    with pytest.raises(WrongValue) as refused:
+        classify_operator_entry(typed)
+    assert refused.value.column == "form"
+    assert daily_dose(typed, "30", "02", 10).mme is None
+    assert classify_operator_entry(entry("hydromorphone", "", "", "CII", "Opioid")).drug.drug_class == "opioid"
 
 
 def test_typed_schedules_and_classes_are_normalized_or_refused():
@@ -312,7 +321,8 @@ def test_a_mixture_without_strengths_stays_a_sedative(listed, is_sedative):
 @pytest.mark.parametrize(
     ("old", "form", "new", "mme"),
     [
-        ("10 mg/5 mL", "", "4 mg/mL", 40),
+        ("10 mg/5 mL", "oral", "4 mg/mL", 40),
+        ("10 mg/5 mL", "", "4 mg/mL", None),
         ("2 mg/mL", "injection", "4 mg/mL", None),
         ("2 mg/mL", "tablet", "4 mg", None),
         ("2 mg", "", "4 mg", None),
