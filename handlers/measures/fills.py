@@ -15,7 +15,9 @@ from handlers.drugs.derived_fields import is_buprenorphine
 from handlers.measures.quarters import DateRange, Quarter
 from handlers.patients.namesakes import read_animal_name
 from handlers.patients.originals import Original, read_original
+from handlers.reviews.copies import find_older_copies
 from handlers.reviews.refills import adjust_for_refills
+from handlers.reviews.repeats import flag_repeats
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.supply_records import build_supply
 from messages.history_report import UNKNOWN_DAYS_MAX
@@ -102,15 +104,29 @@ def build_fills(
 def parse_supplies(
     records: Sequence[QuarterRecord], known: DrugLookup, *, of_animals: bool = False
 ) -> list[ParsedSupply]:
-    """Return the supplies in the records of one patient: either the person's, or those for animals."""
+    """Return the supplies in the records of one patient: either the person's, or those for animals.
+
+    A fill that was reported twice is returned once.
+    """
+    copies = find_older_copies((stored.record, stored.owner, stored.said_at) for stored in records)
     selected_records = []
     supplies = []
     for stored in records:
         original = read_original(stored.original)
         is_animal = read_animal_name(stored.species, original) is not None
-        if is_animal == of_animals:
+        if is_animal == of_animals and stored.record.key not in copies:
             selected_records.append((stored, original))
-            supplies.append(build_supply(stored.record, stored.original, original, known, flags=stored.marks))
+            supply = build_supply(
+                stored.record,
+                stored.original,
+                original,
+                known,
+                flags=stored.marks,
+                reported_at=stored.said_at,
+                revision=stored.revision,
+            )
+            supplies.append(supply.owned_by(stored.owner))
+    repeats = _find_repeats_of_one_day(supplies)
     if any(supply.is_doubted for supply in supplies):
         # The dose of a questionable fill, such as 900 tablets for 3 days, depends on the fills before it.
         adjusted_supplies = {supply.key: supply for supply in adjust_for_refills(supplies)}
@@ -118,7 +134,20 @@ def parse_supplies(
     return [
         ParsedSupply(stored, original, supply)
         for (stored, original), supply in zip(selected_records, supplies, strict=True)
+        if supply.key not in repeats
     ]
+
+
+def _find_repeats_of_one_day(supplies: Sequence[Supply]) -> set[RecordKey]:
+    """Return the records that a patient report counts as another record of the same pharmacy and date filled (rule 93).
+
+    Statistics have no way to show a doubt, so a possible duplicate on another day counts as reported.
+    """
+    days = {supply.key: (supply.pharmacy, supply.filled_on) for supply in supplies}
+    if len(set(days.values())) == len(days):
+        return set()
+    flagged = flag_repeats(sorted(supplies, key=lambda supply: (supply.received_on, supply.key)))
+    return {one.key for one in flagged if one.is_repeat and one.same_as and days[one.same_as] == days[one.key]}
 
 
 def build_fill(parsed: ParsedSupply, duty: ReviewDuty | None, quarter: Quarter | DateRange, state: str) -> Fill:
@@ -140,7 +169,7 @@ def build_fill(parsed: ParsedSupply, duty: ReviewDuty | None, quarter: Quarter |
     may_reach_quarter = -longest_possible_days < first_day < quarter.days
     return Fill(
         prescriber=supply.prescriber,
-        dispenser=stored.owner or stored.record.dispenser,
+        dispenser=supply.pharmacy,
         written_on=stored.record.written_on,
         original=original,
         first_day=first_day,

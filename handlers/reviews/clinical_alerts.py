@@ -106,8 +106,7 @@ class _RunningTotals:
         """Add a supply (``delta`` is 1), or remove it again (-1)."""
         _update_count(self.prescribers, supply.prescriber, delta)
         if self.rule == "prescribers_and_dispensers":
-            dispenser, _number, _filled_on, _fill_number, _quantity, _partial_fill = supply.key
-            _update_count(self.dispensers, dispenser, delta)
+            _update_count(self.dispensers, supply.pharmacy, delta)
         elif self.rule == "daily_mme":
             self.mme = _EXACT.fma(delta, daily_mme(supply) or 0, self.mme)  # delta * dose + total
         else:

@@ -34,6 +34,7 @@ from typing import Final
 from handlers.reviews.repeats import assign_uncovered_days, flag_repeats
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
+from store.fill_rows import normalize_prescription_number
 
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
@@ -186,8 +187,7 @@ class _Timeline:
             _append_to_chain(first_to_end, link, self._count_gained_days(first_to_end, link))
         elif continued := self._find_continued_supply(with_same_medicine.list_running(fill.received_on), link):
             _place_continuation(continued, link, self._count_gained_days(continued, link))
-        # A fill that was received on the same day as the earlier one is not marked as early.
-        elif refillable and last_to_end.supply.received_on < fill.received_on:
+        elif refillable and _is_early(last_to_end.supply, fill):
             days_left = _days_left(last_to_end.supply, fill.received_on)
             link.supply = _place_overlap(last_to_end.supply, fill, days_left)
 
@@ -260,6 +260,11 @@ def _is_ordinary_refill(earlier: Supply, refill: Supply) -> bool:
     )
 
 
+def _is_early(earlier: Supply, fill: Supply) -> bool:
+    """Return whether an overlapping fill is an early refill. The rest of a partial fill is not, nor a fill of the same day."""
+    return earlier.received_on < fill.received_on and not _are_parts_of_one_fill(earlier, fill)
+
+
 def _is_ending(earlier: Supply, fill: Supply) -> bool:
     """Return whether a fill arrived in the last days of a supply as it was dispensed, or when only saved days were left."""
     allowed_days = _CONTINUATION_DAYS if earlier.days >= _CONTINUATION_SUPPLY_DAYS_MIN else 0
@@ -285,7 +290,7 @@ def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
     earlier.is_followed = True
     link.gained_days = min(gained_days, days_left)
     link.lowest_mg = min(earlier.lowest_mg, earlier.daily_mg)
-    if _are_consecutive_partial_fills(previous, fill):  # The report must not show the next part as an early refill.
+    if _are_parts_of_one_fill(previous, fill):  # The report must not show the next part as an early refill.
         link.supply = fill.placed(starts_on=previous.ends_on + DAY, days_early=None, days_cut=0)
     elif link.daily_mg > earlier.daily_mg and _is_ending(previous, fill) and previous.starts_on < fill.received_on:
         earlier.supply = _end_early(previous, days_left)
@@ -332,15 +337,20 @@ def _place_overlap(earlier: Supply, fill: Supply, days_saved: int) -> Supply:
     )
 
 
+def _are_parts_of_one_fill(earlier: Supply, later: Supply) -> bool:
+    _, number, _, fill_number, _, partial_fill = earlier.key
+    _, later_number, _, later_fill_number, _, later_partial_fill = later.key
+    return (
+        partial_fill != later_partial_fill
+        and (earlier.pharmacy, fill_number) == (later.pharmacy, later_fill_number)
+        and normalize_prescription_number(number) == normalize_prescription_number(later_number)
+    )
+
+
 def _are_consecutive_partial_fills(earlier: Supply, later: Supply) -> bool:
     """Return whether both are parts of one fill and each states its own days. Such parts are used one after the other."""
-    dispenser, prescription, _, fill_number, _, partial_fill = earlier.key
-    later_dispenser, later_prescription, _, later_fill_number, _, later_partial_fill = later.key
-    is_same_fill = (
-        dispenser == later_dispenser and prescription == later_prescription and fill_number == later_fill_number
-    )
     has_own_days = earlier.days_supply != later.days_supply or later.days_supply <= _PARTIAL_FILL_DAYS_MAX
-    return is_same_fill and partial_fill != later_partial_fill and has_own_days
+    return has_own_days and _are_parts_of_one_fill(earlier, later)
 
 
 def _routine_early_days(supply: Supply) -> int:

@@ -21,6 +21,7 @@ from typing import Literal, NamedTuple
 from store.contract import Row, Transaction
 from store.dispensing import treatment_statuses
 from store.fields import build_from_row
+from store.fill_rows import RecordKey
 
 _State = Literal["held", "unused", "erased"]
 """A holder is ``unused`` if it had no records under the number when another one took it, and ``erased`` if it was a mistake."""
@@ -245,6 +246,27 @@ async def select_own_rows(tx: Transaction, dispenser: str, rows: Sequence[Row]) 
         return fill is not None and fill.owner == dispenser
 
     return [row for row in rows if row["dispenser"] not in shared or is_own(row)]
+
+
+async def find_owners(tx: Transaction, keys: Collection[RecordKey]) -> dict[RecordKey, str]:
+    """Return the key of each record's owner, which is the same under all of its numbers.
+
+    A number that the registry lacks stands for itself. It may be another site's, even if it came with a registered NPI.
+    """
+    rows = await tx.rows("number_holders.holders", numbers=json.dumps(sorted({key[0] for key in keys}))) if keys else ()
+    holders = {row["number"]: row["dispenser"] for row in rows}
+    owners = {key: holders.get(key[0], key[0]) for key in keys}
+    shared_numbers = {row["number"] for row in rows if row["other_holders"]}
+    shared_fills = {
+        (dispenser, number, filled_on, fill_number, partial_fill)
+        for dispenser, number, filled_on, fill_number, _quantity, partial_fill in keys
+        if dispenser in shared_numbers
+    }
+    for fill_id, records in (await load_fills(tx, shared_fills)).items():
+        dispenser, number, filled_on, fill_number, partial_fill = fill_id
+        for quantity, record in records.items():
+            owners[dispenser, number, filled_on, fill_number, quantity, partial_fill] = record.owner or dispenser
+    return owners
 
 
 async def find_owner_numbers(tx: Transaction, rows: Sequence[Row], holders: Mapping[str, str]) -> list[str]:

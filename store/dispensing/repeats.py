@@ -47,9 +47,14 @@ class RecordVersion(NamedTuple):
     is_first: bool = True
 
     @property
+    def is_unmatched(self) -> bool:
+        """Whether it is a revision that introduced its key."""
+        return self.is_revision and self.is_first
+
+    @property
     def order(self) -> tuple[str, bool]:
         """The sort key, oldest first. Within one transaction, a revision that introduced its key is the newest."""
-        return self.said_at, self.is_revision and self.is_first
+        return self.said_at, self.is_unmatched
 
     def revises(self, other: RecordVersion) -> bool:
         """Return whether this is a revision that was made after another record."""

@@ -13,7 +13,7 @@ FROM jsonb_each_text(CAST(:months AS jsonb)) AS m
 -- Rule 126: The active records in some ranges of patient keys that may count for a quarter. Each month has the least days' supply.
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
     r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, d.species, d.payment_type, d.marks, d.original,
-    d.patient_born_on, d.patient_gender
+    d.patient_born_on, d.patient_gender, d.said_at, d.revision
 FROM json_each(:ranges) AS k CROSS JOIN json_each(:months) AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_key < k.value
     AND (r.filled_on <= :last_on AND (r.days_supply >= m.value OR r.days_supply = 0) OR r.written_on BETWEEN :first_on AND :last_on)
@@ -22,7 +22,7 @@ WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_
 -- name: records postgres
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
     r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, d.species, d.payment_type, d.marks, d.original,
-    d.patient_born_on, d.patient_gender
+    d.patient_born_on, d.patient_gender, d.said_at, d.revision
 FROM jsonb_each_text(CAST(:ranges AS jsonb)) AS k CROSS JOIN jsonb_each_text(CAST(:months AS jsonb)) AS m
 CROSS JOIN LATERAL (SELECT * FROM patient_records
     WHERE month = CAST(m.key AS bigint) AND patient_key >= k.key AND patient_key < k.value
@@ -30,12 +30,6 @@ CROSS JOIN LATERAL (SELECT * FROM patient_records
             OR written_on BETWEEN :first_on AND :last_on) OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
-
--- name: pharmacies
--- Rule 48: The dispenser that each of these numbers identifies, and how many others have had the number.
-SELECT n.number, n.dispenser,
-    (SELECT count(*) FROM number_holders AS h WHERE h.number = n.number AND h.dispenser <> n.dispenser) AS other_holders
-FROM dispenser_numbers AS n WHERE n.number {in texts :numbers}
 
 -- name: unread_beyond
 SELECT seq FROM dispensations WHERE seq > :passed_seq ORDER BY seq LIMIT 1 OFFSET :skipped

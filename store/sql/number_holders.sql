@@ -106,3 +106,9 @@ WHERE coalesce(
     (SELECT 1 FROM number_holders WHERE dispenser = own.dispenser AND state <> 'erased' LIMIT 1),
     (SELECT 1 FROM open_errors WHERE dispenser = other.number AND corrected_at IS NULL ORDER BY prescription_number LIMIT 1),
     (SELECT 1 FROM dispensations WHERE dispenser = other.number ORDER BY prescription_number LIMIT 1)) = 1
+
+-- name: holders
+-- Rule 48: The dispenser that each of these numbers identifies, and how many others have had the number.
+SELECT n.number, n.dispenser,
+    (SELECT count(*) FROM number_holders AS h WHERE h.number = n.number AND h.dispenser <> n.dispenser) AS other_holders
+FROM dispenser_numbers AS n WHERE n.number {in texts :numbers}

@@ -13,13 +13,13 @@ DOSE = 2 * 20 * 1.5
 
 @pytest.mark.parametrize("partial_fill", [0, 1])
 @pytest.mark.parametrize("spelling", ["000{}", "{:,}"])
-async def test_a_padded_number_is_a_possible_duplicate(clinic, partial_fill, spelling):
+async def test_a_padded_number_is_the_same_fill(clinic, partial_fill, spelling):
     number = await clinic.fill(p.OXYCONTIN_20, 60, 30, -10, partial_fill=partial_fill)
     await clinic.fill(
         p.OXYCONTIN_20, 60, 30, -10, partial_fill=partial_fill, prescription_number=spelling.format(int(number))
     )
     report = await clinic.report()
-    assert ["possible_duplicate" in fill.marks for fill in report.fills] == [True, True]
+    assert ["possible_duplicate" in fill.marks for fill in report.fills] == [False]
     assert (report.summary.active_mme, report.summary.prescriptions) == (DOSE, 1)
 
 
@@ -40,6 +40,7 @@ async def test_an_upgrade_removes_the_alert_that_a_padded_number_caused(clinic, 
     with monkeypatch.context() as earlier_release:
         earlier_release.setattr(threshold_crossings, "_ALERTS_EDITION", "6")
         earlier_release.setattr(refills, "flag_repeats", list)
+        earlier_release.setattr(threshold_crossings, "find_older_copies", lambda _: set())
         number = await clinic.fill(p.OXYCONTIN_20, 60, 30, -10)
         await clinic.fill(p.OXYCONTIN_20, 60, 30, -10, prescription_number=f"000{number}")
         assert await clinic.alerts() == {MME}

@@ -277,7 +277,8 @@ class BundleBuilder:
                 f"The threshold is {format_number(indicator.threshold)} MME/day."
             )
         elif indicator.rule == "prescribers_and_dispensers":
-            pharmacies = len({fill.pharmacy for fill in report.fills if fill.no in indicator.fills})
+            listed_pharmacies = {fill.pharmacy for fill in report.fills if fill.no in indicator.fills}
+            pharmacies = indicator.pharmacies or len(listed_pharmacies)  # An older saved report has no count.
             text = f"{count(int(indicator.value), 'prescriber')} and {count(pharmacies, 'pharmacy', 'pharmacies')}"
             if limits := report.thresholds:
                 text += f" within {limits.window_days} days. The threshold is {describe_provider_threshold(limits)}."

@@ -37,8 +37,8 @@ class Finding:
 
     @property
     def pharmacies(self) -> int:
-        """Return how many pharmacies dispensed them."""
-        return len({row.pharmacy.no for row in self.causes})
+        """Return how many pharmacies dispensed them. An older saved report has no count."""
+        return self.indicator.pharmacies or len({row.pharmacy.no for row in self.causes})
 
     @property
     def by_prescriber(self) -> Mapping[str, int]:

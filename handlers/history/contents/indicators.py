@@ -58,6 +58,11 @@ def build_indicators(
             threshold=thresholds.get(assessment.rule, 1),  # One day of an opioid with a benzodiazepine is enough.
             # The causes are the fills that make up the episode's value.
             fills=tuple(sorted(numbers[supply.key] for supply in episode.causes)),
+            pharmacies=(
+                len({supply.pharmacy for supply in episode.causes})
+                if assessment.rule == "prescribers_and_dispensers"
+                else None
+            ),
         )
         for assessment in assessed
         for episode in assessment.times  # These are the periods during which the threshold was reached.

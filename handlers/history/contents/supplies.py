@@ -5,7 +5,7 @@ The projection lags behind intake, so the records that await projection are sear
 
 from __future__ import annotations
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Final, NamedTuple
@@ -17,6 +17,7 @@ from handlers.patients.persons import load_record_set
 from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.program.policy import Policy
 from handlers.reviews.attribution import attribute_rows, read_number_pair
+from handlers.reviews.copies import find_older_copies
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.refills import adjust_for_refills
 from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
@@ -124,10 +125,11 @@ async def load_patient_fills(
         for record, row in loaded.records
         if record.filled_on >= recent_start or may_count(record, first_day, policy.alert_window_days)
     ]
-    attributed = await _attribute_prescribers(tx, relevant)
+    owners = await number_holders.find_owners(tx, [record.key for record, _ in relevant])
+    attributed = _drop_copies(await _attribute_prescribers(tx, relevant), owners)
     drug_data = await _load_drug_data(tx, relevant)
     programs = await _find_marked_programs(tx, relevant)
-    dispensed = _build_fills(attributed, drug_data, programs, today, policy)
+    dispensed = _build_fills(attributed, drug_data, programs, owners, today, policy)
     return PatientFills(
         supplies=[fill for fill in dispensed if fill.record.filled_on >= first_day],
         complete_to=loaded.complete_to,
@@ -197,8 +199,10 @@ async def build_fills_from_rows(
     policy: Policy,
     today: date = date.max,
 ) -> list[Dispensed]:
-    """Return the fills in these rows, in the same order. The rows may belong to many patients."""
+    """Return the fills in these rows, each once and in the same order. The rows may belong to many patients."""
     records = await _attribute_prescribers(tx, [(read_patient_record(row), row) for row in rows])
+    owners = await number_holders.find_owners(tx, [record.key for record, _ in records])
+    records = _drop_copies(records, owners)
     drug_data = await _load_drug_data(tx, records)
     programs = await _find_marked_programs(tx, records)
     records_by_patient: dict[str, list[RecordAndRow]] = {}
@@ -206,7 +210,7 @@ async def build_fills_from_rows(
         records_by_patient.setdefault(record.patient_key, []).append((record, row))
     fills_by_key = {}
     for patient_records in records_by_patient.values():
-        for fill in _build_fills(patient_records, drug_data, programs, today, policy):
+        for fill in _build_fills(patient_records, drug_data, programs, owners, today, policy):
             fills_by_key[fill.record.key] = fill
     return [fills_by_key[record.key] for record, _ in records]
 
@@ -232,6 +236,11 @@ async def _attribute_prescribers(tx: Transaction, records: Sequence[RecordAndRow
     return list(zip(separated, rows, strict=True))
 
 
+def _drop_copies(records: Sequence[RecordAndRow], owners: Mapping[RecordKey, str]) -> Sequence[RecordAndRow]:
+    copies = find_older_copies((record, owners[record.key], row["said_at"]) for record, row in records)
+    return [(record, row) for record, row in records if record.key not in copies] if copies else records
+
+
 async def _load_drug_data(tx: Transaction, records: Iterable[RecordAndRow]) -> DrugLookup:
     product_ids = {product for record, _ in records for product in record.products}
     return await drugs.look_up_drugs(tx, product_ids)
@@ -244,7 +253,12 @@ async def _find_marked_programs(tx: Transaction, records: Iterable[RecordAndRow]
 
 
 def _build_fills(
-    records: Sequence[RecordAndRow], drug_data: DrugLookup, programs: Collection[str], today: date, policy: Policy
+    records: Sequence[RecordAndRow],
+    drug_data: DrugLookup,
+    programs: Collection[str],
+    owners: Mapping[RecordKey, str],
+    today: date,
+    policy: Policy,
 ) -> list[Dispensed]:
     """Return one patient's fills, in the order of the records. An early refill may start when the previous supply ends."""
     parsed = [(record, row, read_original(row["original"])) for record, row in records]
@@ -258,7 +272,7 @@ def _build_fills(
             flags=row["marks"] if record.dispenser in programs else row["marks"].replace(TREATMENT_MARK, ""),
             reported_at=row["said_at"],
             revision=row["revision"],
-        )
+        ).owned_by(owners[record.key])
         for record, row, submitted_fields in parsed
     ]
     adjusted_supplies = {supply.key: supply for supply in adjust_for_refills(supplies)}

@@ -95,6 +95,18 @@ async def test_rule_102_numbers_are_one_prescriber_unless_one_has_mostly_another
     assert await listed("REED") == [((npi,), "", 1, 1), ((dea,), "", 1, 1)]
 
 
+@pytest.mark.parametrize(
+    ("changed", "fills"),
+    [({"prescription_number": "0077"}, 1), ({"quantity": "12"}, 1), ({"partial_fill": 1}, 1), ({"fill_number": 1}, 2)],
+)
+async def test_a_fill_that_was_reported_twice_counts_once(office, changed, fills):
+    await bring(office.store, *each_month(2))
+    (others,) = values(await figures_of(office), "opioid_fills")
+    for fields in ({}, changed):
+        await bring(office.store, fill(1, OXYCODONE, 10, 10, 10) | {"prescription_number": "77"} | fields)
+    assert values(await figures_of(office), "opioid_fills") == [others + fills]
+
+
 async def test_a_pharmacy_with_a_new_number_is_one_provider(office):
     await bring(office.store, *(fill(1, OXYCODONE, 10, 10, -80, pharmacy=number, doctor=number) for number in range(5)))
     await bring(office.store, *each_month(2))
