@@ -42,12 +42,8 @@ async def get(tx: Transaction, account_id: str) -> Factor | None:
 
 
 async def put(tx: Transaction, factor: Factor) -> None:
-    """Store a factor, replacing the account's current one.
-
-    From then on, the database refuses older releases, because they would not ask for the factor.
-    """
+    """Store a factor, replacing the account's current one."""
     await _write_factor(tx, "factors.put", factor)
-    await tx.run("factors.refuse_older_releases")
 
 
 async def save_usage(tx: Transaction, factor: Factor) -> None:

@@ -54,7 +54,7 @@ async def is_retired(tx: Transaction) -> bool:
 
 
 async def refuse_newer_store(tx: Transaction) -> None:
-    """Check that this program may use the store. Migrations that it does not know are no obstacle, because they only add.
+    """Check that this program may use the store, according to the table ``oldest_release``.
 
     Raises:
         Misconfigured: the store needs a later release, or is retired.

@@ -110,7 +110,6 @@ async def put_all(
             arrived_at=format_db_timestamp(reached_broker_at),
         )
         await _insert_body(tx, row["no"], envelope.body)
-    await tx.run("backlog.shut_out_earlier_releases")  # Releases before 0.4.0 would never process the backlog.
 
 
 async def _insert_body(tx: Transaction, row_number: int, body: bytes) -> None:

@@ -24,7 +24,7 @@ from store.contract import Row, Transaction
 from store.operations.audit import SIGNED, AuditKeys, KeyStart, count_bulk_rows, key_starts, keyed_hash, sign_row
 from store.operations.cross_check import CrossCheck, open_cross_check
 from store.paging import SortColumn, count_rows, iter_table, paged
-from store.statements import INSERT, Statement, migrations, split_script, statements
+from store.statements import INSERT, Statement, load_retired_writes, migrations, split_script, statements
 
 _PAGE = 500
 """A row can be large, such as a stored report."""
@@ -169,7 +169,7 @@ async def _confirm_rows(tx: Transaction, expected: _ExpectedRows, key: bytes) ->
 
 
 async def _read_expected_rows(tx: Transaction, expected: _ExpectedRows, lost_keys: Collection[str]) -> None:
-    own_statements = statements("sqlite")
+    own_statements = {*statements("sqlite"), *load_retired_writes()}
     # These are the entries at which each audit key came into use, oldest first.
     starts = await key_starts(tx) if lost_keys else []
     async for page in paged(tx, "audit.changes", page=_PAGE, after={"after": SortColumn("no", starts_after=0)}):
@@ -201,6 +201,7 @@ def _find_key_id(starts: Sequence[KeyStart], entry_number: int) -> str:
 def list_permanent_inserts() -> Mapping[str, Insert]:
     """Return all statements that add rows which are never deleted, with the columns that never change."""
     writing = {name: statement for name, statement in statements("sqlite").items() if not statement.is_query}
+    writing |= load_retired_writes()
     updated_columns, tables_with_deletes = _find_updates_and_deletes(writing.values())
     inserts = {}
     for name, statement in writing.items():

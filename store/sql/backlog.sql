@@ -16,10 +16,6 @@ SELECT 1 AS unchanged
 SELECT set_config(name, 'lz4', true) AS method FROM pg_settings
 WHERE name = 'default_toast_compression' AND 'lz4' = ANY (enumvals)
 
--- name: shut_out_earlier_releases
--- They do not know the backlog, and would never process it.
-UPDATE oldest_release SET version = '0.4.0' WHERE place = 1 AND version IN ('0.2.0', '0.3.0')
-
 -- name: heads
 -- The first message of each sender, with one step through the index for each. Who was served longest ago comes first.
 WITH RECURSIVE senders (sender) AS (

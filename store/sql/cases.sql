@@ -2,10 +2,6 @@
 -- Rule 104: The open cases with this number, in any account.
 SELECT account_id, case_number FROM cases WHERE lower(case_number) = lower(CAST(:case_number AS TEXT)) AND closed_on IS NULL
 
--- name: closed_by_user
-SELECT no FROM cases WHERE no = (SELECT max(no) FROM cases WHERE account_id = :account_id AND case_number = :case_number)
-    AND closed_on IS NOT NULL AND closed_by = ''
-
 -- name: close_for_user
 UPDATE cases SET closed_on = :closed_on, closed_by = :closed_by, closing_reason = :closing_reason
 WHERE account_id = :account_id AND case_number = :case_number AND closed_on IS NULL

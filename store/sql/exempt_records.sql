@@ -1,7 +1,3 @@
--- name: shortened
-SELECT x.no, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp) AS number, x.reason, x.to_on
-FROM dispenser_exemptions AS x CROSS JOIN dispensers AS d WHERE x.is_shortened = 1 AND d.dispenser = x.dispenser
-
 -- name: changed
 SELECT x.no, coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp) AS number, x.reason, x.to_on, x.from_on,
     x.is_shortened = 1 AS is_shortened, x.is_repair > x.is_shortened AS is_repair

@@ -8,10 +8,6 @@ VALUES (:account_id, :key_id, :seed, :last_step, :failures, :recovery_hashes, :a
 ON CONFLICT (account_id) DO UPDATE SET key_id = excluded.key_id, seed = excluded.seed, last_step = excluded.last_step,
     failures = excluded.failures, recovery_hashes = excluded.recovery_hashes, added_at = excluded.added_at
 
--- name: refuse_older_releases
--- Release 0.2.0 would accept a login without the code.
-UPDATE oldest_release SET version = '0.3.0' WHERE version = '0.2.0'
-
 -- name: set_use
 UPDATE second_factors SET last_step = :last_step, failures = :failures, recovery_hashes = :recovery_hashes
 WHERE account_id = :account_id

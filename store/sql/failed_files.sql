@@ -3,12 +3,6 @@ INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on,
     awaited_records, special_changes)
 VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :file_digest, :awaited_records, :special_changes)
 
--- name: insert
--- Only the audit entries of earlier releases name this statement.
-INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, checks, reported_on, problem, file_digest,
-    awaited_records)
-VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :file_digest, :awaited_records)
-
 -- name: open sqlite
 -- The open errors of failed files that name these pharmacies, and of these senders' files that name no known pharmacy.
 SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
@@ -35,14 +29,6 @@ WHERE n.dispenser IN (SELECT value FROM json_each(:dispensers)) AND e.dispenser 
 SELECT n.dispenser, e.reported_on, e.awaited_records FROM dispenser_numbers AS n JOIN open_errors AS e ON e.dispenser = n.number
 WHERE n.dispenser = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:dispensers AS jsonb)))) AND e.prescription_number = ''
     AND e.corrected_at IS NULL AND e.problem = 'failed_file'
-
--- name: open_under_number
--- The open errors of the files that failed under a transaction number. Only store/_legacy.py uses it.
-SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
-    e.special_changes, s.contact, s.transaction_control
-FROM submissions AS s CROSS JOIN open_errors AS e
-WHERE s.sender = :sender AND s.transaction_control = :transaction_control AND s.contact = :contact
-    AND e.seq = s.seq AND e.corrected_at IS NULL AND e.problem = 'failed_file'
 
 -- name: stored_fills sqlite
 -- Each item of the JSON list has the dispenser, the prescription number and the date filled.

@@ -63,11 +63,6 @@ UPDATE history_requests SET state = :state, decided_by = :decided_by, decided_at
     collect_until = :collect_until, reason = :reason
 WHERE request_id = :request_id AND state = 'received'
 
--- name: expire
--- SQLite uses a partial index only if the query repeats its condition.
-UPDATE history_requests SET state = 'expired'
-WHERE state IN ('received', 'approved') AND state = 'approved' AND collect_until < :today
-
 -- name: waiting
 -- The requests that wait for an administrator.
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,

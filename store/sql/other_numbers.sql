@@ -14,22 +14,6 @@ CROSS JOIN LATERAL (SELECT number FROM dispenser_numbers WHERE dispenser = own.d
 CROSS JOIN LATERAL (SELECT 1 FROM dispensations WHERE dispensations.dispenser = other.number LIMIT 1) AS used
 WHERE (SELECT count(*) FROM number_holders AS h WHERE h.number = other.number AND h.dispenser <> own.dispenser AND h.state = 'held') = 0
 
--- name: copy
--- Only the audit entries of earlier releases name this statement and the next.
-INSERT INTO dispensations ({fill_key}, state, received_on,
-    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
-SELECT CAST(:number AS TEXT), prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
-    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
-    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq
-FROM dispensations
-WHERE {fill_key = parameters}
-ON CONFLICT ({fill_key}) DO NOTHING
-
--- name: mark_moved
-UPDATE dispensations SET marks = 'moved'
-WHERE {fill_key = parameters}
-
 -- name: owners
 SELECT number, dispenser FROM dispenser_numbers WHERE number {in texts :numbers}
 

@@ -23,11 +23,6 @@ SELECT {fill_key}, {fill_patient}, original, superseded_by_seq, 0, marks
 FROM dispensation_versions WHERE {superseded_by_seq in span}
     AND (SELECT numbers FROM projections WHERE name = 'patient_keys') = ''
 
--- name: note_animal
--- The text as it was sent stays. Changes 0 rows if the record was revised meanwhile.
-UPDATE dispensations SET species = '02'
-WHERE {fill_key = parameters} AND seq = :seq
-
 -- name: move
 UPDATE patient_records SET patient_key = :becomes, has_duty = has_duty * :is_person
 WHERE month = :month AND patient_key = :was AND filled_on = :filled_on AND dispenser = :dispenser

@@ -31,21 +31,6 @@ WHERE latest.seq > :seq AND NOT EXISTS (
       AND earlier.contact = s.contact AND earlier.content_digest = s.content_digest AND earlier.seq <= :seq
     OFFSET 0)
 
--- name: unrevised sqlite
--- Check R34: The active records with these identities that were never revised. Each item of the JSON list has the columns of
--- the key in their order.
-SELECT {d.fill_key}, d.said_at, d.product_id,
-    d.ingredients, d.days_supply, d.prescriber_dea, d.prescriber_npi, d.patient_last_name, d.patient_first_name, d.patient_born_on
-FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
-WHERE {d.fill_key = asked.value} AND d.state = 'active' AND d.basis = 'new'
-
--- name: unrevised postgres
-SELECT {d.fill_key}, d.said_at, d.product_id,
-    d.ingredients, d.days_supply, d.prescriber_dea, d.prescriber_npi, d.patient_last_name, d.patient_first_name, d.patient_born_on
-FROM jsonb_array_elements(CAST(:identities AS jsonb)) AS asked(value) JOIN dispensations AS d
-  ON {d.fill_key = asked.value}
-WHERE d.state = 'active' AND d.basis = 'new'
-
 -- name: active_of_fills sqlite
 -- Check R32: The active records of some fills. Each item of the JSON list has the columns of the key without the quantity.
 -- Only 20 records of a fill are read, because somebody may report 50,000 under one number.

@@ -15,16 +15,6 @@ SELECT no, ticket_id, number, category, state, requester_email, requester_name, 
     ended_at, assignee, escalated_to
 FROM tickets WHERE ticket_id = :ticket_id
 
--- name: opened_since
-SELECT number, category FROM tickets
-WHERE state = 'open' AND category IN ('medium', 'low') AND opened_at >= :since AND opened_at < :until AND answered_at IS NULL
-ORDER BY category DESC, no
-
--- name: urgent_unanswered
-SELECT number, category, opened_at FROM tickets
-WHERE state = 'open' AND category IN ('critical', 'high') AND answered_at IS NULL
-ORDER BY category, opened_at, no
-
 -- name: awaiting sqlite
 -- The steps of all open tickets, which show whether a ticket awaits a response.
 SELECT t.number, t.category, h.revision, h.act, h.acted_at

@@ -1,7 +1,8 @@
 """Read what each release promised. A folder such as ``0.1.0`` was written once, from the code of that release.
 
 A folder holds only what its release added or changed.
-Never edit these files. If a test here fails, bring the old name or form back. A new name needs no entry.
+Never edit these files. If a test here fails, bring the old form back, or list it in ``intended_breaks.py``.
+A new name needs no entry.
 """
 
 from __future__ import annotations

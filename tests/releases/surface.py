@@ -30,7 +30,7 @@ from messages.errors import Permanent
 from messages.events import events
 from messages.message import kinds
 from notifier.catalog import load_catalog
-from store.statements import statements
+from store.statements import load_retired_writes, statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan_topology
 from workers.cli.app import _app
@@ -191,7 +191,7 @@ def _parameters(owner, function):
 def _stored_names():
     """Yield the names that the audit trail stores. Statements that only read never enter it."""
     yield from (f"sweep {name}" for name in sweeps())
-    for one in (*statements("sqlite").values(), *statements("postgres").values()):
+    for one in (*statements("sqlite").values(), *statements("postgres").values(), *load_retired_writes().values()):
         if not one.is_query:
             yield from (f"write {one.name}", *(f"write {one.name} {name}" for name in one.parameters))
 

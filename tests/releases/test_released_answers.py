@@ -15,6 +15,7 @@ from messages.asap.severities import Severity
 from tests.helpers.schema_changes import breaking_changes
 from tests.releases.answers import answer_keys, answered
 from tests.releases.frozen import RELEASES, document, lines
+from tests.releases.intended_breaks import without_intended
 from tests.unit.workers.processing import bench, threads
 from workers.web.specifications import asyncapi, openapi
 
@@ -86,21 +87,22 @@ def test_real_answers_fit_the_released_schemas_and_keep_their_keys(answered):
             (name, answer) for name, of, answer in answered if name in schemas and (name != "ListPage" or of in lists)
         ]
         found = [fault for name, answer in known for fault in faults(schemas, name, answer)]
-        assert found == []
-    assert sorted(lines("answer_keys.txt") - answer_keys(answered)) == []
+        assert without_intended(found) == []
+    assert without_intended(lines("answer_keys.txt") - answer_keys(answered)) == []
 
 
 @each_release
 def test_answers_have_no_new_value_or_type(release):
     advice = "The released client refuses this. Say what is new in a new optional field."
-    assert unreadable(document(release, "schemas.json"), openapi()["components"]["schemas"]) == [], advice
+    found = unreadable(document(release, "schemas.json"), openapi()["components"]["schemas"])
+    assert without_intended(found) == [], advice
 
 
 @each_release
 def test_events_have_no_new_value_or_type(release):
     released = document(release, "events.json")
     today = {name: message["payload"] for name, message in asyncapi()["components"]["messages"].items()}
-    assert changes_in_what_we_send(released, today, list(released)) == []
+    assert without_intended(changes_in_what_we_send(released, today, list(released))) == []
 
 
 def test_an_added_value_is_described_as_added():

@@ -1,8 +1,7 @@
-"""Stores know their migrations by name, so a released one never changes. Processes of the last release outlive a new one."""
+"""Stores know their migrations by name, so a released one never changes."""
 
 from __future__ import annotations
 
-import re
 import sqlite3
 from contextlib import closing
 
@@ -13,23 +12,10 @@ from store.statements import migrations, split_script
 from tests.releases.frozen import lines
 from tests.releases.migration_digests import ENGINES, digest_of
 
-_ADDS = re.compile(
-    r"CREATE (UNIQUE )?INDEX |CREATE TABLE |DROP INDEX |INSERT INTO |UPDATE \w+ |ALTER TABLE \w+ ADD COLUMN "
-    r"|ALTER TABLE \w+ REPLICA IDENTITY USING INDEX \w+$"
-)
-_ALTERS_MORE = re.compile(r"ALTER TABLE .*\b(DROP|RENAME|ALTER)\b")
-
 
 def released(engine):
     """Return the digest of each released migration by its name."""
     return {name: digest for of, name, digest in map(str.split, lines("migrations.txt")) if of == engine}
-
-
-def only_adds(part):
-    """Return whether a program that does not know this statement can still read and write its tables."""
-    sql = " ".join(part.upper().split())
-    needs_value = "ADD COLUMN" in sql and "NOT NULL" in sql and "DEFAULT" not in sql
-    return bool(_ADDS.match(sql)) and not _ALTERS_MORE.match(sql) and not needs_value
 
 
 @pytest.mark.parametrize("engine", ENGINES)
@@ -37,27 +23,6 @@ def test_released_migrations_keep_name_and_sql_and_new_ones_sort_last(engine):
     frozen = sorted(released(engine).items())
     first = [(name, digest_of(script)) for name, script in migrations(engine)[: len(frozen)]]
     assert first == frozen, "Leave released migrations as they are. Add a file with a higher number than all others."
-
-
-@pytest.mark.parametrize("engine", ENGINES)
-def test_new_migrations_only_add(engine):
-    new = [script for name, script in migrations(engine) if name not in released(engine)]
-    assert [part for script in new for part in split_script(script) if not only_adds(part)] == []
-
-
-@pytest.mark.parametrize(
-    ("part", "expected"),
-    [
-        ("ALTER TABLE tickets ADD COLUMN stars BIGINT NOT NULL DEFAULT 0", True),
-        ("ALTER TABLE tickets ADD COLUMN stars BIGINT NOT NULL", False),
-        ("ALTER TABLE tickets ADD COLUMN stars BIGINT,\n drop column subject", False),
-        ("ALTER TABLE tickets RENAME TO requests", False),
-        ("DROP TABLE tickets", False),
-        ("DELETE FROM tickets", False),
-    ],
-)
-def test_a_statement_that_takes_away_is_noticed(part, expected):
-    assert only_adds(part) is expected
 
 
 def list_audited_columns(monkeypatch, scripts):
@@ -71,10 +36,8 @@ def list_audited_columns(monkeypatch, scripts):
 @pytest.mark.parametrize(
     ("added", "expected"), [("", set()), ("UPDATE reviews SET seq = seq + 1;", {("reviews", "seq")})]
 )
-def test_new_migrations_change_no_column_that_the_last_release_compares_with_its_audit_trail(
-    monkeypatch, added, expected
-):
-    """After a rollback, its integrity check would report each such row as tampered with."""
+def test_new_migrations_take_no_column_out_of_the_integrity_check(monkeypatch, added, expected):
+    """The check ignores every column that a migration updates, so nobody would notice tampering there."""
     names = released("sqlite")
     old = [script for name, script in migrations("sqlite") if name in names]
     new = [script for name, script in migrations("sqlite") if name not in names]

@@ -5,13 +5,14 @@ from __future__ import annotations
 import pytest
 
 from tests.releases.frozen import lines
+from tests.releases.intended_breaks import without_intended
 from tests.releases.printed import printed
 from tests.releases.surface import export_headers, public_surface
 from tests.unit.workers.cli.conftest import pmp, site
 
 __all__ = ["pmp", "printed", "site"]  # fixtures
 
-ADVICE = "Somebody relies on this. Keep the old name as an alias, and make what is new optional."
+ADVICE = "Somebody relies on this. Keep it, or list it in intended_breaks.py and in the changelog."
 
 
 def breaks(released, today):
@@ -21,8 +22,8 @@ def breaks(released, today):
     return sorted(gone | demanded)
 
 
-def test_the_public_surface_only_grows():
-    assert breaks(lines("names.txt"), public_surface()) == [], ADVICE
+def test_the_public_surface_has_only_intended_breaks():
+    assert without_intended(breaks(lines("names.txt"), public_surface())) == [], ADVICE
 
 
 @pytest.mark.parametrize(
@@ -37,8 +38,13 @@ def test_a_lost_name_and_a_new_demand_are_noticed(today, found):
     assert breaks({"pmp pause", "pmp pause --why", "pmp pause needs --why"}, today) == found
 
 
+def test_an_intended_break_covers_whole_words_and_no_stored_name():
+    found = ["pmp pause", "pmp pause --why", "pmp pause-all", "pmp paused", "write tickets.open"]
+    assert without_intended(found, ["pmp pause", "write tickets.open"]) == found[2:]
+
+
 def test_commands_print_the_released_json_keys(printed):
-    assert sorted(lines("json_keys.txt") - printed) == [], ADVICE
+    assert without_intended(lines("json_keys.txt") - printed) == [], ADVICE
 
 
 @pytest.mark.parametrize("released", sorted(lines("exports.txt")), ids=lambda line: line.split()[0])

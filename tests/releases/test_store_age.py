@@ -68,8 +68,8 @@ def test_an_older_store_is_copied_as_it_is(site, pmp, release):
 
 @pytest.mark.usefixtures("site_keys")
 def test_a_store_that_needs_a_later_release_is_refused(where, pmp, monkeypatch):
-    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.9.0")
     assert pmp("migrate")[0] == 0
+    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.9.0")
     asyncio.run(change(where, "INSERT INTO migrations (name) VALUES ('9999_of_a_later_release')"))
     asyncio.run(change(where, "UPDATE oldest_release SET version = '0.9.0'"))
     assert (pmp("migrate")[0], pmp("outbox", "list")[0]) == (0, 0), "a migration that only adds is no obstacle"
@@ -77,6 +77,13 @@ def test_a_store_that_needs_a_later_release_is_refused(where, pmp, monkeypatch):
     for command in ("migrate", "scheduler", "outbox list"):
         code, _, error = pmp(*command.split())
         assert (code, "0.10.0" in error) == (78, True), command
+
+
+def test_release_0_16_refuses_the_migrated_store(where, pmp, monkeypatch):
+    assert pmp("migrate")[0] == 0
+    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.16.0")
+    code, _, error = pmp("outbox", "list")
+    assert (code, "restore the backup" in error) == (78, True)
 
 
 def test_a_newer_store_is_copied_too(site, pmp):

@@ -16,7 +16,6 @@ from tests.conformance.races import settled
 from tests.conformance.registration.walks import bench_on
 from tests.helpers.account_life import ROBIN, forget_traces, reset, secret_link
 from tests.helpers.contexts import QUICK_HASHER
-from tests.helpers.databases import rows
 from tests.helpers.sessions import RECOVERY_CODES, SEED, factor_added, sign_in, who
 from tests.unit.handlers.bench import PASSWORD
 
@@ -84,7 +83,7 @@ async def test_an_applicant_gets_a_new_password(store):
     assert (type(await reset(bench)), await who(bench)) == (Done, None)
 
 
-async def test_a_seed_moves_to_the_newest_key_and_keeps_older_releases_out(store):
+async def test_a_seed_moves_to_the_newest_key(store):
     bench, old = bench_on(store), {"old": new_private_key()}
     bench.programme = replace(bench.programme, vault=Vault(old, hasher=QUICK_HASHER))
     await bench.open_account()
@@ -92,4 +91,3 @@ async def test_a_seed_moves_to_the_newest_key_and_keeps_older_releases_out(store
     bench.programme = replace(bench.programme, vault=Vault({"new": new_private_key()} | old))
     await bench.sweep(bench.today, "factor_seeds")
     assert await store.read(factors.count_by_key) == {"new": 1}
-    assert await rows(store, "SELECT version FROM oldest_release") == [("0.3.0",)]

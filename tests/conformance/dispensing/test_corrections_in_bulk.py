@@ -1,6 +1,7 @@
 """Corrections and open errors are handled in bulk, with the same result as one by one."""
 
 import random
+import re
 from collections import Counter
 from datetime import timedelta
 
@@ -14,6 +15,7 @@ from store.engines.postgres import PostgresTransaction
 from store.engines.sqlite import SqliteTransaction
 from store.operations import audit, effects
 from store.operations.recording import Recording
+from store.statements import load_retired_writes
 from tests.helpers.correction_files import add_up, write_cases
 from tests.helpers.databases import change, rows
 from tests.helpers.pharmacy_files import PHARMACY, hand_in
@@ -121,8 +123,11 @@ async def test_a_deleted_version_is_noticed_although_an_earlier_release_left_oth
         return [str(missing) async for missing in effects.find_missing_rows(tx, keys)]
 
     await store.write(revise)
-    key = dispensations.build_key_parameters(RECORD)
-    await store.write(lambda tx: tx.run("dispensations.keep", **key, by_seq=1, superseded_at=""))
+    uncounted = dispensations.build_key_parameters(RECORD) | {"by_seq": 1, "superseded_at": ""}
+    retired = load_retired_writes()["dispensations.keep"]  # Earlier releases did not count the versions that it added.
+    await change(
+        store, re.sub(r"\?(\d+)", lambda match: repr(retired.ordered(uncounted)[int(match[1]) - 1]), retired.sql)
+    )
     await store.write(revise)
     assert await store.read(list_missing) == []
     await change(store, "DELETE FROM dispensation_versions WHERE no = (SELECT max(no) FROM dispensation_versions)")

@@ -59,7 +59,6 @@ async def test_the_sender_who_was_served_longest_ago_is_next(start):
     await worker.finish()
     assert await worker.processed() == "a1 b1 c1 a2 b2 c2 a3 a4".split()
     assert await rows(worker.store.store, "SELECT count(*) FROM backlog_bodies") == [(0,)]
-    assert await rows(worker.store.store, "SELECT version FROM oldest_release") == [("0.4.0",)]
     assert (await worker.store.read(overview.reconcile)).is_clean
 
 

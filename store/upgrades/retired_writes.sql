@@ -1,0 +1,138 @@
+-- Writes that only earlier releases ran. Audit entries name them, so the integrity check reads them (rule 60), and nothing else does.
+-- When the last caller of a released write goes, move the write here, in its SQLite form and with its file's name in front.
+
+-- name: backlog.shut_out_earlier_releases
+UPDATE oldest_release SET version = '0.4.0' WHERE place = 1 AND version IN ('0.2.0', '0.3.0')
+
+-- name: dispensations.keep
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {fill_key}, revision, state,
+    CASE state WHEN 'voided' THEN 'void' ELSE basis END, said_at, seq, CAST(:by_seq AS BIGINT), CAST(:superseded_at AS TEXT),
+    received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients
+FROM dispensations
+WHERE {fill_key = parameters}
+
+-- name: dispensations.log
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :quantity, :partial_fill, 0, :state, :status, :said_at,
+    :seq, :by_seq, :superseded_at, :received_on, :written_on, :days_supply, :product_id, :prescriber_dea, :prescriber_npi,
+    :patient_last_name, :patient_first_name, :patient_born_on, :patient_gender, :patient_zip, :species, :payment_type,
+    :original, :warnings, :marks, :ingredients)
+
+-- name: dispensations.void
+UPDATE dispensations SET state = 'voided', revision = revision + 1, said_at = :said_at, confirmed_at = '',
+    confirmed_seq = 0, seq = :seq
+WHERE {fill_key = parameters}
+
+-- name: dispensations.basis
+UPDATE dispensations SET basis = 'revise'
+WHERE {fill_key = parameters}
+
+-- name: dispensations.keep_confirmed
+INSERT INTO dispensation_versions ({fill_key}, revision, state, status, said_at,
+    seq, superseded_by_seq, superseded_at, received_on, written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, marks, ingredients)
+SELECT {d.fill_key}, 0, d.state, 'new', d.confirmed_at,
+    d.confirmed_seq, d.seq, CAST(:superseded_at AS TEXT), d.received_on, d.written_on, d.days_supply, d.product_id, d.prescriber_dea, d.prescriber_npi,
+    {d.fill_patient}, d.payment_type, d.original, d.warnings, d.marks, d.ingredients
+FROM json_each(:identities) AS asked CROSS JOIN dispensations AS d
+WHERE d.confirmed_at <> '' AND d.dispenser = json_extract(asked.value, '$[0]') AND d.prescription_number = json_extract(asked.value, '$[1]')
+  AND d.filled_on = json_extract(asked.value, '$[2]') AND d.fill_number = json_extract(asked.value, '$[3]')
+  AND d.quantity = json_extract(asked.value, '$[4]') AND d.partial_fill = json_extract(asked.value, '$[5]')
+
+-- name: dispensations.replace
+UPDATE dispensations SET state = 'active', written_on = :written_on, days_supply = :days_supply, product_id = :product_id,
+    prescriber_dea = :prescriber_dea, prescriber_npi = :prescriber_npi, patient_last_name = :patient_last_name,
+    patient_first_name = :patient_first_name, patient_born_on = :patient_born_on, patient_gender = :patient_gender,
+    patient_zip = :patient_zip, species = :species, payment_type = :payment_type, original = :original,
+    warnings = :warnings, ingredients = :ingredients,
+    marks = CASE WHEN CAST(:basis AS TEXT) = 'revise' AND state = 'active' AND marks IN ('late', 'late returned') AND CAST(:marks AS TEXT) = ''
+        THEN marks ELSE CAST(:marks AS TEXT) END, said_at = :said_at, basis = CAST(:basis AS TEXT), confirmed_at = :confirmed_at,
+    confirmed_seq = :confirmed_seq, revision = revision + 1, seq = :seq
+WHERE {fill_key = parameters}
+
+-- name: factors.refuse_older_releases
+UPDATE oldest_release SET version = '0.3.0' WHERE version = '0.2.0'
+
+-- name: failed_files.insert
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, checks, reported_on, problem, file_digest,
+    awaited_records)
+VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :file_digest, :awaited_records)
+
+-- name: history.expire
+UPDATE history_requests SET state = 'expired'
+WHERE state IN ('received', 'approved') AND state = 'approved' AND collect_until < :today
+
+-- name: identities.note_compared
+UPDATE patient_identities SET last_sound = :last_sound
+WHERE born_on = :born_on AND is_animal = :is_animal AND last_name = :last_name AND first_name = :first_name AND gender = :gender
+    AND zip = :zip AND patient_key = :patient_key
+
+-- name: other_numbers.copy
+INSERT INTO dispensations ({fill_key}, state, received_on,
+    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq)
+SELECT CAST(:number AS TEXT), prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
+    written_on, days_supply, product_id, prescriber_dea, prescriber_npi,
+    {fill_patient}, payment_type, original, warnings, revision, said_at, marks, ingredients, seq
+FROM dispensations
+WHERE {fill_key = parameters}
+ON CONFLICT ({fill_key}) DO NOTHING
+
+-- name: other_numbers.mark_moved
+UPDATE dispensations SET marks = 'moved'
+WHERE {fill_key = parameters}
+
+-- name: outbox.hurry
+UPDATE outbox SET due_at = :now WHERE channel = 'mail' AND state = 'due' AND due_at > :now AND reply IS NOT NULL
+    AND {was_tried}
+
+-- name: rekeying.note_animal
+UPDATE dispensations SET species = '02'
+WHERE {fill_key = parameters} AND seq = :seq
+
+-- name: reported_days.subtract
+UPDATE dispenser_days SET fills = CASE WHEN fills > :fills THEN fills - :fills ELSE 0 END,
+    is_reported = CASE WHEN fills > :fills THEN is_reported ELSE 0 END
+WHERE dispenser = (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = :number) AND day = :day
+RETURNING is_reported
+
+-- name: submissions.insert_error
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on,
+    awaited_change)
+VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on,
+    :awaited_change)
+
+-- name: submissions.keep_error
+INSERT INTO open_errors (seq, sender, dispenser, prescription_number, filled_on, fill_number, partial_fill, checks, reported_on)
+VALUES (:seq, :sender, :dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :checks, :reported_on)
+
+-- name: submissions.told_before
+UPDATE open_errors AS told SET reported_on = first.reported_on
+FROM (SELECT n.no, min(e.reported_on) AS reported_on
+    FROM open_errors AS n JOIN open_errors AS e
+      ON e.dispenser IN ('', n.dispenser) AND e.prescription_number IN ('', n.prescription_number)
+    WHERE n.seq = :seq AND n.corrected_at IS NULL AND e.corrected_at IS NULL AND e.seq <> n.seq
+      AND n.problem = 'records' AND e.problem = 'records'
+      AND e.filled_on IN ('', n.filled_on) AND e.fill_number IN ('', n.fill_number) AND e.partial_fill IN ('', n.partial_fill)
+      AND (e.dispenser <> '' OR e.sender = n.sender)
+    GROUP BY n.no) AS first
+WHERE told.no = first.no
+
+-- name: submissions.correct
+UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
+    SELECT e.no FROM json_each(:records) AS r CROSS JOIN open_errors AS e
+    WHERE e.corrected_at IS NULL AND e.problem = 'records' AND e.seq <> :seq
+      AND e.dispenser IN ('', json_extract(r.value, '$[1]')) AND e.prescription_number IN ('', json_extract(r.value, '$[2]'))
+      AND e.filled_on IN ('', json_extract(r.value, '$[3]')) AND e.fill_number IN ('', json_extract(r.value, '$[4]'))
+      AND e.partial_fill IN ('', json_extract(r.value, '$[5]'))
+      AND (e.dispenser <> '' OR e.sender = json_extract(r.value, '$[0]'))
+      AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value ->> 6) IS NOT TRUE)
+
+-- name: treatments.unmark
+DELETE FROM stale_patients WHERE patient_key = :patient_key AND marks = :marks
