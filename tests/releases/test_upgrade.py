@@ -150,7 +150,7 @@ async def _dead_letters_and_waiting_messages_take_effect(site):
         dead_letters.replay, operator=operator, reason="Allowed.", now=now, gives_up_at=now + timedelta(days=1)
     )
     for (no,) in await site.rows("SELECT no FROM dead_letters WHERE state = 'open'"):
-        assert await site.store.write(partial(replay, no=no))
+        assert await site.store.write(partial(replay, row_number=no))
     approval = {"registration_id": "undecided", "decision": "approve"} | story.ADMIN
     assert (await site.send("approval.administrator_decided", approval))["status"] == "accepted"
     await site.run_waiting()
