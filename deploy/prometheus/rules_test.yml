@@ -9,6 +9,8 @@ tests:
         values: '0x4 1x10'
       - series: 'pmp_need{need="failures",urgency="today"}'
         values: '0x4 1x10'
+      - series: 'pmp_need_info{need="mail_stands_still",title="Emails are not being sent"}'
+        values: '1x15'
     alert_rule_test:
       - eval_time: 4m
         alertname: PmpNeedsAPerson
@@ -16,9 +18,9 @@ tests:
         alertname: PmpNeedsAPerson
         exp_alerts:
           - exp_labels: {need: mail_stands_still, urgency: now, severity: critical}
-            exp_annotations: {summary: 'PMP operator alert mail_stands_still is active. Run `pmp console` for details and troubleshooting steps.'}
+            exp_annotations: {summary: 'Emails are not being sent. Run `pmp console` for details.', runbook_url: 'https://manual.example.org/operations/runbook.html#mail_stands_still'}
           - exp_labels: {need: failures, urgency: today, severity: warning}
-            exp_annotations: {summary: 'PMP operator alert failures is active. Run `pmp console` for details and troubleshooting steps.'}
+            exp_annotations: {summary: 'failures. Run `pmp console` for details.', runbook_url: 'https://manual.example.org/operations/runbook.html#failures'}
   - name: Two web processes report one alert, which outlasts the replacement of both and ends with its cause
     interval: 1m
     input_series:
@@ -33,7 +35,7 @@ tests:
         alertname: PmpNeedsAPerson
         exp_alerts: &one_alert
           - exp_labels: {job: pmp, need: failures, urgency: today, severity: warning}
-            exp_annotations: {summary: 'PMP operator alert failures is active. Run `pmp console` for details and troubleshooting steps.'}
+            exp_annotations: {summary: 'failures. Run `pmp console` for details.', runbook_url: 'https://manual.example.org/operations/runbook.html#failures'}
       - {eval_time: 4m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
       - {eval_time: 7m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
       - {eval_time: 8m, alertname: PmpNeedsAPerson, exp_alerts: *one_alert}
@@ -65,8 +67,23 @@ tests:
           - exp_labels: {severity: critical}
             exp_annotations:
               summary: 'No PMP alert metrics are being reported. Check that `pmp web` is running and can reach its database.'
+              runbook_url: 'https://manual.example.org/operations/runbook.html#troubleshoot'
       - eval_time: 7m
         alertname: PmpProcessIsDown
         exp_alerts:
           - exp_labels: {job: pmp, instance: 'app1:9464', severity: critical}
-            exp_annotations: {summary: 'The process at app1:9464 is not responding.'}
+            exp_annotations: {summary: 'The process at app1:9464 is not responding.', runbook_url: 'https://manual.example.org/operations/runbook.html#troubleshoot'}
+  - name: An outage of the database fires an alert after a minute
+    interval: 1m
+    input_series:
+      - series: 'pmp_database_down{instance="app1:9464"}'
+        values: '0x3 1x10'
+    alert_rule_test:
+      - {eval_time: 3m, alertname: PmpDatabaseIsDown}
+      - eval_time: 5m
+        alertname: PmpDatabaseIsDown
+        exp_alerts:
+          - exp_labels: {severity: critical}
+            exp_annotations:
+              summary: 'PMP cannot read its database. The endpoint `/ready` gives the reason.'
+              runbook_url: 'https://manual.example.org/operations/runbook.html#slow-statements-and-outages'

@@ -80,6 +80,7 @@ async def test_a_frozen_postgres_delays_no_answer(fresh_postgres_url, monkeypatc
         assert not late
         assert (ready.status, ready.text) == (503, "The database did not respond in time.\n")
         assert "pmp_need{" not in metrics.text
+        assert "pmp_database_down 1.0" in metrics.text
         assert "pmp_open{" not in metrics.text
         monkeypatch.setattr("workers.web.health._PATIENCE_SECONDS", 10)
         await monitor.get("/ready")  # it may meet a connection that was cut
@@ -92,6 +93,8 @@ async def test_the_web_role_reports_every_need(store: Store) -> None:
     monitor = Browser(health_app(store, dict, SnapshotCache(store, Policy(), lambda: NOW)))
     found = (await monitor.get("/metrics")).text
     assert 'pmp_need{need="nobody_consumes",urgency="now"} 1.0' in found
+    assert f'pmp_need_info{{need="nobody_consumes",title="{HELP["nobody_consumes"].title}"}} 1.0' in found
+    assert "pmp_database_down 0.0" in found
     assert found.count("pmp_need{") == len(HELP)
     await store.write(lambda tx: runs_well(tx, NOW))
     monitor = Browser(health_app(store, dict, SnapshotCache(store, Policy(), lambda: NOW)))
