@@ -81,6 +81,8 @@ A new field needs no entry if its default is None.
 """
 
 _FAULTS_MAX = 100
+_IDENTIFIER = re.compile(r"[a-z][a-zA-Z_]{0,39}")
+"""An unknown key that looks like a field's name is repeated to its sender. Any other, such as SMITH, could be personal data."""
 _GZIP_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
 _DEFLATE_RATIO_MAX = 1032
 _MEASURED_BYTES_MAX = 1024 * 1024  # This takes a millisecond or two, which an event loop can spare.
@@ -334,7 +336,10 @@ def fault_of(detail: ErrorDetails, document: object) -> FieldFault:
 
 
 def _format_field_path(location: tuple[int | str, ...]) -> str:
-    return ".".join(str(step) if isinstance(step, int) else safe_field_name(step) for step in location) or "body"
+    steps = (
+        step if isinstance(step, int) or _IDENTIFIER.fullmatch(step) else safe_field_name(step) for step in location
+    )
+    return ".".join(map(str, steps)) or "body"
 
 
 def safe_field_name(field: str) -> str:

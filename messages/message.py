@@ -366,10 +366,17 @@ Ncpdp = Annotated[str, StringConstraints(min_length=7, max_length=7), from_text(
 Zip = Annotated[ShortLine, AfterValidator(normalize_zip)]
 """A ZIP code as five or nine digits, or a foreign postal code as it is."""
 
-Prose = Annotated[str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_validate_prose)]
+_ANY_LINE_BREAKS = from_text(lambda text: text.replace("\r\n", "\n"))
+"""Reads CR LF as LF, because every browser posts a text area with it."""
+
+Prose = Annotated[
+    str, StringConstraints(min_length=1, max_length=4000), AfterValidator(_validate_prose), _ANY_LINE_BREAKS
+]
 """A text of several lines."""
 
-LongProse = Annotated[str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_validate_prose)]
+LongProse = Annotated[
+    str, StringConstraints(min_length=1, max_length=50_000), AfterValidator(_validate_prose), _ANY_LINE_BREAKS
+]
 """A text of several pages."""
 
 Reference = Annotated[

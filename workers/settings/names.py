@@ -12,7 +12,7 @@ from pydantic import BaseModel
 
 from handlers.program.policy import Policy
 from handlers.program.spelling import suggest_name
-from workers.settings.sources import describe_error
+from workers.settings.sources import OUR_NAMES, describe_error
 
 if TYPE_CHECKING:
     from pydantic_core import ErrorDetails
@@ -59,7 +59,7 @@ def _advise(path: Sequence[str], settings_model: type[BaseModel]) -> str:
     table_model = _find_table_model(table, settings_model) or _find_entry_model(table, settings_model)
     return (
         _name_right_place(name, settings_model)
-        or suggest_name(name, table_model.model_fields if table_model else ())
+        or suggest_name(OUR_NAMES.get(name, name), table_model.model_fields if table_model else ())
         or suggest_name(name, [*settings_model.model_fields, *Policy.model_fields])
     )
 

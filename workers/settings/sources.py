@@ -26,6 +26,8 @@ PREFIX = "PMP_"
 DEFAULT_FILE = "pmp.toml"
 IMAGE_FOLDER_VARIABLE = "PMP_IMAGE_FOLDER"
 """The Containerfile sets this variable to the image's volume."""
+OUR_NAMES = {"metrics_listen": "health_listen"}
+"""The settings for likely guesses that are nearer to another setting's name."""
 NON_SETTING_VARIABLES = frozenset(
     {"PMP_SETTINGS_FILE", IMAGE_FOLDER_VARIABLE, "PMP_TEST_POSTGRES_URL", "PMP_PRIVATE_RABBITMQ"}
 )
@@ -107,7 +109,8 @@ def warn_of_unknown_variables(setting_names: Iterable[str]) -> list[str]:
         upper = variable.upper()
         if upper in names or any(upper.startswith(f"{name}__") for name in names):
             continue
-        suggestions = _find_nearest_variables(upper, names)
+        name = upper.removeprefix(PREFIX).lower()
+        suggestions = _find_nearest_variables(PREFIX + OUR_NAMES.get(name, name).upper(), names)
         warnings.append(f"{variable} is not a setting." + (f" Did you mean {suggestions[0]}?" if suggestions else ""))
     return warnings
 

@@ -69,7 +69,8 @@ def _address_warnings(settings: Settings) -> Iterator[str]:
     if settings.transport != "smtp":
         return
     if not settings.operators_on_call:
-        yield "PMP_OPERATORS_ON_CALL is empty, so urgent alerts will not be emailed."
+        difference = " PMP_ON_CALL covers only critical tickets." if settings.on_call else ""
+        yield f"PMP_OPERATORS_ON_CALL is empty, so urgent alerts will not be emailed.{difference}"
     elif any(_is_example(address) for address in settings.operators_on_call):
         yield "PMP_OPERATORS_ON_CALL still has an example address, at which urgent alerts will reach no one."
     for address in settings.operators_on_call:

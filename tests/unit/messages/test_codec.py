@@ -174,6 +174,36 @@ def test_an_error_names_all_wrong_fields() -> None:
     assert {fault.field for fault in caught.value.faults} == {"category", "requester_email", "subject"}
 
 
+@pytest.mark.parametrize(
+    ("kind", "key", "meant"),
+    [
+        ("ticket.opened", "priority", "category"),
+        ("ticket.opened", "requestor_name", "requester_name"),
+        ("ticket.opened", "requesterName", "requester_name"),
+        ("ticket.assigned", "staff", "actor"),
+        ("account.login_attempted", "email", "address"),
+        ("ticket.opened", "color", None),
+    ],
+)
+def test_an_error_names_an_unknown_field_and_the_one_that_was_meant(kind, key, meant):
+    with pytest.raises(Invalid) as caught:
+        decode(_envelope(json.dumps({key: 1}).encode(), kind=kind), LIMITS)
+    assert [fault.field for fault in caught.value.faults if fault.code == "unknown_field"] == [key]
+    assert re.findall(r"Did you mean (\w+)", caught.value.text) == ([meant] if meant else [])
+
+
+def test_a_text_may_have_the_line_breaks_of_a_browser():
+    text = "\n".join(["x"] * 2000)
+    body = TICKET | {"description": text.replace("\n", "\r\n")}
+    assert decode(_envelope(json.dumps(body).encode(), kind="ticket.opened"), Limits()).description == text
+
+
+@pytest.mark.parametrize("change", [{"description": "one\rtwo"}, {"subject": "one\r\ntwo"}])
+def test_a_lone_carriage_return_and_a_break_in_a_line_are_refused(change):
+    with pytest.raises(Invalid, match="control characters"):
+        decode(_envelope(json.dumps(TICKET | change).encode(), kind="ticket.opened"), LIMITS)
+
+
 def test_an_error_gives_the_position_of_an_unknown_field() -> None:
     """Its name is not repeated, because it may be a person's name."""
     body = {"applicant": {"SMITH": 1}, "registration_id": "REG-1", "Robin Example, 1980": 1, "ROBIN": 1}

@@ -33,13 +33,13 @@ def test_a_sample_is_written_and_read_back_equal(kind: str) -> None:
 
 @pytest.mark.parametrize("kind", JSON_KINDS)
 def test_an_unknown_field_is_refused(kind: str) -> None:
-    """The error contains neither its name nor its value. Both may be patient data."""
+    """The error contains its name, but not its value, which may be patient data."""
     sample = json.loads((SAMPLES / f"{kind}.json").read_text())
     with pytest.raises(Invalid) as refused:
         decode(envelope(kind, json.dumps(sample | {"surprise": "SECRET-VALUE"}).encode()), Limits())
-    assert [fault.field for fault in refused.value.faults] == ["(unknown field)"]
+    assert [fault.field for fault in refused.value.faults] == ["surprise"]
     error_text = repr(refused.value) + repr(refused.value.faults)
-    assert not any(word in error_text for word in ("surprise", "SECRET-VALUE"))
+    assert "SECRET-VALUE" not in error_text
 
 
 @pytest.mark.parametrize("kind", JSON_KINDS)

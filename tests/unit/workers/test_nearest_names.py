@@ -7,7 +7,14 @@ import pytest
 from messages.asap.severities import validate_severities
 from workers.settings.sources import warn_of_unknown_variables
 
-NAMES = ("PMP_SUPPORT_STAFF", "PMP_PROGRAMME_SHORT", "PMP_PASSWORD_FILE", "PMP_PROGRAMME__PASSWORD_DAYS")
+NAMES = (
+    "PMP_HEALTH_LISTEN",
+    "PMP_ENTRANCE_LISTEN",
+    "PMP_SUPPORT_STAFF",
+    "PMP_PROGRAMME_SHORT",
+    "PMP_PASSWORD_FILE",
+    "PMP_PROGRAMME__PASSWORD_DAYS",
+)
 
 
 @pytest.mark.parametrize(
@@ -18,6 +25,7 @@ NAMES = ("PMP_SUPPORT_STAFF", "PMP_PROGRAMME_SHORT", "PMP_PASSWORD_FILE", "PMP_P
         ("PMP_PASSWORD_DAYS", "PMP_PROGRAMME__PASSWORD_DAYS"),
         ("PMP_PROGRAM_PASSWORD_DAYS", "PMP_PROGRAMME__PASSWORD_DAYS"),
         ("PMP_PROGRAME_SHORT", "PMP_PROGRAMME_SHORT"),
+        ("PMP_METRICS_LISTEN", "PMP_HEALTH_LISTEN"),
     ],
 )
 def test_a_variable_in_the_wrong_table_gets_the_right_name(monkeypatch, variable, meant):
