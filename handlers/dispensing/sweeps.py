@@ -121,6 +121,7 @@ def _describe_overdue_dispenser(overdue: Overdue, rejected_on: date | None) -> d
     """Return the template variables that are the same for all recipients."""
     variables: dict[str, JsonValue] = {
         "pharmacy": f"{overdue.name} ({format_pharmacy_numbers(overdue.dea, overdue.ncpdp, overdue.npi)})",
+        "pharmacy_name": overdue.name,
         **describe_missing_days(overdue),
     }
     if rejected_on and rejected_on >= overdue.missing_from:

@@ -115,7 +115,7 @@ JOBS: Final[Mapping[str, Job]] = {
         is_per_person=True,
         builds_on_earlier_runs=True,
     ),
-    "administrators_digest": Job("Sends the administrators' daily email", at="07:00"),
+    "administrators_digest": Job("Sends the administrators' daily email", at="07:00", builds_on_earlier_runs=True),
     "error_reminders": Job(
         "Reminds pharmacies to correct submission errors",
         at="07:00",
