@@ -5,9 +5,17 @@ Replies to users are encrypted (rule 108).
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import Annotated, Final, Literal
 
-from pydantic import Field, JsonValue, StringConstraints, model_validator
+from pydantic import (
+    Field,
+    JsonValue,
+    StringConstraints,
+    ValidationInfo,
+    field_validator,
+    model_validator,
+)
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
@@ -108,6 +116,9 @@ class ListRequested(Message):
     ``state`` and ``search`` filter the lists that support them. To get a single item, set ``only`` to its ID. To get the next
     page, set ``after`` to the ``next`` value from the previous response. ``limit`` makes a page shorter than usual.
     ``unused_since`` limits the list ``accounts`` to users who have not used the system on that day or later (rule 22).
+    A very long ticket or complaint has only its latest ``steps``. To get those before, send its ``earlier_steps``.
+
+    The reply is encrypted to ``answer_key``. A public list needs no key, and its page is then in ``result.page``.
     """
 
     about = "list"
@@ -139,7 +150,8 @@ class ListRequested(Message):
     search: OrBlank[Line] = None
     unused_since: Day | None = None
     limit: Annotated[int, Field(ge=1)] | None = None
-    answer_key: AnswerKey
+    earlier_steps: Annotated[int, Field(ge=1)] | None = None
+    answer_key: AnswerKey | None = None
 
     @property
     def acting(self) -> str:
@@ -152,6 +164,12 @@ class ListRequested(Message):
         reader_count = sum(getattr(self, name) is not None for name in self.acted_by)
         if reader_count > 1 or (reader_count == 0 and self.list not in PUBLIC_LISTS):
             raise ValueError("requires exactly one of reader, applicant, administrator, staff or address")
+        return self
+
+    @model_validator(mode="after")
+    def _has_needed_key(self) -> ListRequested:
+        if self.answer_key is None and self.list not in PUBLIC_LISTS:
+            raise ValueError("requires answer_key, because only a public list is sent unencrypted")
         return self
 
 
@@ -276,6 +294,8 @@ class ListedTicket(Shown):
     description: str
     opened_at: Moment
     steps: tuple[ListedStep, ...]
+    earlier_steps: int | None = None
+    """How many steps before these are left out, because the history is too long for one reply."""
     next_acts: tuple[str, ...] = ()
     assignee: str | None = None
     escalated_to: str | None = None
@@ -301,6 +321,8 @@ class ConductCase(Shown):
     text: str
     reported_at: Moment
     steps: tuple[ListedStep, ...]
+    earlier_steps: int | None = None
+    """How many steps before these are left out, because the history is too long for one reply."""
     next_acts: tuple[str, ...] = ()
     account_email: str | None = None
     account_name: str | None = None
@@ -472,6 +494,40 @@ Item = (
     | TodaySection
     | UncorrectedFile
 )
+_ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
+    "account": ListedAccount,
+    "accounts": ListedAccount,
+    "agencies": ListedAgency,
+    "alerts": RaisedAlert,
+    "card_list": ListedCards,
+    "cases": ListedCase,
+    "changes": ListedChange,
+    "conduct_cases": ConductCase,
+    "decided_proposals": ListedProposal,
+    "delegates": DelegateLink,
+    "dispensers": ListedDispenser,
+    "drugs": ListedDrug,
+    "duplicate_patients": ListedProposal,
+    "ended_links": EndedLink,
+    "figures": ListedFigures,
+    "missing_days": MissingDays,
+    "mixed_patients": ListedProposal,
+    "open_errors": OpenError,
+    "open_tickets": ListedTicket,
+    "own_alerts": PostedAlert,
+    "pharmacies": OwnPharmacy,
+    "posted_alerts": PostedAlert,
+    "programme": ListedProgramme,
+    "registration": ListedRegistration,
+    "registrations": ListedRegistration,
+    "reviews_due": DueReview,
+    "senders": ListedSender,
+    "submissions": Submission,
+    "terms": ListedTerms,
+    "tickets": ListedTicket,
+    "today": TodaySection,
+    "uncorrected_files": UncorrectedFile,
+}
 
 
 class ListPage(Shown):
@@ -486,3 +542,11 @@ class ListPage(Shown):
     next: str | None = None
     total: int | None = None
     """In ``reviews_due`` and ``alerts``: the number of different patients on all pages."""
+
+    @field_validator("items", mode="before")
+    @classmethod
+    def _read_items(cls, items: object, info: ValidationInfo) -> object:
+        """Choose the model by the list's name. Trying each model in turn takes 80 times the page's size in memory."""
+        if "list" not in info.data or not isinstance(items, list | tuple):
+            return items
+        return tuple(_ITEM_MODELS[info.data["list"]].model_validate(item, strict=False) for item in items)

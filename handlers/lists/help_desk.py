@@ -3,7 +3,8 @@
 from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
-from typing import Final, get_args
+from itertools import accumulate
+from typing import Any, Final, get_args
 
 from handlers.context import AnyContext
 from handlers.help_desk.states import NEXT_CASE_STATE, next_ticket_state
@@ -33,6 +34,8 @@ _FIELDS_SHOWN_TO_REQUESTER: Final = (
 )
 """Who works on a ticket, and its deadlines, are only for the staff."""
 _STEP_FIELDS_SHOWN_TO_REQUESTER: Final = ("act", "text", "at")
+_HISTORY_BYTES_MAX: Final = 400_000
+"""A page of 20 such histories stays well below the 12 MiB that an encrypted reply can have."""
 
 
 @newest_first(owners.requester, page=20, query="lists_help_desk.own_tickets")
@@ -88,7 +91,9 @@ async def _describe_ticket_for_requester(context: AnyContext, row: Row) -> Liste
     ]
     next_actions = await _filter_allowed_actions(context, row, ["reply_received"])
     fields = {name: row[name] for name in _FIELDS_SHOWN_TO_REQUESTER}
-    return ListedTicket.model_validate({**fields, "steps": steps, "next_acts": next_actions}, strict=False)
+    return ListedTicket.model_validate(
+        {**fields, **_fit_history(context, steps), "next_acts": next_actions}, strict=False
+    )
 
 
 async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTicket:
@@ -99,11 +104,19 @@ async def _describe_ticket_for_staff(context: AnyContext, row: Row) -> ListedTic
     return row_to_model(
         ListedTicket,
         row,
-        steps=[row_to_model(ListedStep, step_row) for step_row in steps],
+        **_fit_history(context, [row_to_model(ListedStep, step_row) for step_row in steps]),
         next_acts=await _filter_allowed_actions(context, row, _STAFF_ACTIONS),
         respond_by=deadlines.get("response"),
         resolve_by=deadlines.get("resolution"),
     )
+
+
+def _fit_history(context: AnyContext, steps: Sequence[ListedStep]) -> dict[str, Any]:
+    """Return the fields ``steps`` and ``earlier_steps``: the latest of the requested steps that fit, and how many do not."""
+    requested = steps[: context.message.earlier_steps]
+    sizes = accumulate(len(step.model_dump_json().encode()) for step in reversed(requested))
+    omitted_count = sum(size > _HISTORY_BYTES_MAX for size in sizes)
+    return {"steps": requested[omitted_count:], "earlier_steps": omitted_count or None}
 
 
 async def _filter_allowed_actions(context: AnyContext, row: Row, actions: Iterable[Act]) -> list[Act]:
@@ -121,7 +134,7 @@ async def _describe_case(context: AnyContext, row: Row) -> ConductCase:
     return row_to_model(
         ConductCase,
         row,
-        steps=[row_to_model(ListedStep, step_row, category=None) for step_row in steps],
+        **_fit_history(context, [row_to_model(ListedStep, step_row, category=None) for step_row in steps]),
         is_automatic=row["occasion"] is not None,  # only cases that the system opened have a deduplication key
         next_acts=[
             action for action, outcome in NEXT_CASE_STATE[row["state"]].items() if not isinstance(outcome, Refuse)

@@ -142,6 +142,12 @@ class RequestContext:
         return self.site.clock().astimezone(self.site.settings.zone).date()
 
     @property
+    def earlier_steps(self) -> int | None:
+        """Return the part of a long history that a link asks for. A posted form always acts on the latest part."""
+        count = self.request.query_params.get("earlier", "")
+        return int(count) if re.fullmatch(r"[1-9][0-9]{0,8}", count) and not self.posted.texts else None
+
+    @property
     def next_page(self) -> str:
         """Return where the user wanted to go before signing in, or the start page. Never another site."""
         path = self.request.query_params.get("next", "")

@@ -144,7 +144,9 @@ async def queue(context: RequestContext) -> Response:
 @page("/admin/tickets/{number}", "support")
 async def work_on_ticket(context: RequestContext) -> Response:
     """Show a ticket with all its steps, and offer those that can follow."""
-    ticket = await context.read_one("open_tickets", ListedTicket, context.path["number"], acting="staff")
+    ticket = await context.read_one(
+        "open_tickets", ListedTicket, context.path["number"], acting="staff", earlier_steps=context.earlier_steps
+    )
     steps = Steps(context, _STEPS, ticket.next_acts)
     # If a step's form was posted and took effect, this returns that step's confirmation text.
     if notice := await steps.send(ticket_id=ticket.ticket_id):

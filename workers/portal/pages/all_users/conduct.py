@@ -134,7 +134,9 @@ async def list_complaints(context: RequestContext) -> Response:
 async def work_on_case(context: RequestContext) -> Response:
     """Show a case with all its steps, and offer those that can follow."""
     try:
-        case = await context.read_one("conduct_cases", ConductCase, context.path["reference"])
+        case = await context.read_one(
+            "conduct_cases", ConductCase, context.path["reference"], earlier_steps=context.earlier_steps
+        )
     except HTTPException:
         context.status = 404
         paragraphs = [

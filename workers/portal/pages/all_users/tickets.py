@@ -80,7 +80,9 @@ async def own_tickets(context: RequestContext) -> Response:
 @page("/tickets/{number}", "tickets")
 async def own_ticket(context: RequestContext) -> Response:
     """Show a ticket with its answers, and take a reply."""
-    ticket = await context.read_one("tickets", ListedTicket, context.path["number"])
+    ticket = await context.read_one(
+        "tickets", ListedTicket, context.path["number"], earlier_steps=context.earlier_steps
+    )
     closed = "This ticket is no longer accepting replies. If you still need help, please call us or open a new ticket."
     too_late = "This ticket is no longer accepting replies. Please open a new ticket if you still need help."
     form = Form(
