@@ -38,7 +38,6 @@ def digest_section(
     recheck: Recheck | None = None,
     depends_on_reader: bool = False,
     is_for_support_staff: bool = False,
-    is_retired: bool = False,
     leads_when_urgent: bool = False,
 ) -> Callable[[Find], Find]:
     """Register a function that loads the rows of a digest section. It holds tasks, unless an option says otherwise."""
@@ -62,7 +61,6 @@ def digest_section(
             depends_on_reader=depends_on_reader,
             is_for_support_staff=is_for_support_staff,
             declared_key=key,
-            is_retired=is_retired,
             leads_when_urgent=leads_when_urgent,
         )
         _registered.append(section)
@@ -118,11 +116,11 @@ def follow_up_section(
 @cache
 def sections() -> tuple[Section, ...]:
     """Return the sections of the email and the Dashboard, the most urgent first."""
-    return tuple(section for section in sections_by_key().values() if not section.is_retired)
+    return tuple(sections_by_key().values())
 
 
 @cache
 def sections_by_key() -> Mapping[str, Section]:
-    """Return all sections, including the retired ones."""
+    """Return the sections by their keys."""
     list(feature_modules("digest"))  # Importing each feature's ``digest.py`` registers its sections.
     return {section.key: section for section in sorted(_registered, key=lambda section: section.place)}

@@ -62,8 +62,6 @@ class Section:
     """Whether the rows are tickets that the support staff get in an email of their own."""
     declared_key: str = ""
     """The ``key`` in the section's declaration. Portals request it, so it never changes after a release."""
-    is_retired: bool = False
-    """Whether another section now has these rows. A retired section only answers requests for its key."""
     leads_when_urgent: bool = False
     """Whether its urgent rows precede those of other sections, because no other email or alert reports them."""
     is_unavailable: bool = False

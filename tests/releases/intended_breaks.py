@@ -6,7 +6,11 @@ so ``command pmp pause`` covers the command with all its flags. Names that datab
 
 import re
 
-INTENDED_BREAKS = ()
+INTENDED_BREAKS = (
+    "section new-tickets",
+    "section overdue-tickets",
+    "section unanswered-critical-and-high-tickets",
+)
 
 _STORED = ("write ", "sweep ", "outbox key ")
 

@@ -183,13 +183,3 @@ async def test_unanswered_critical_and_high_tickets_come_first(bench):
         f"{category} priority, no response yet" for category in ("critical", "high", "medium")
     ]
     assert first["needs_you"]
-
-
-async def test_the_ticket_keys_of_earlier_releases_answer_only_when_they_are_requested(bench):
-    await do(bench, opened("T-1", "medium"))
-    bench.now += timedelta(days=30)
-    await do(bench, opened("T-2", "high"))
-    await do(bench, opened("T-3", "low"))
-    for key, number in (("overdue-tickets", "1"), ("unanswered-critical-and-high-tickets", "2"), ("new-tickets", "3")):
-        assert [row.reference[-1] for row in (await read_section(bench, key, only=key)).rows] == [number]
-    assert [item["key"] for item in (await read_page(bench))["items"]] == [TICKETS]

@@ -1,18 +1,15 @@
 """One ranking and one meaning of "new" serve the daily email, its subject and the Dashboard (rules 11, 21, 74)."""
 
-import json
 import re
 from datetime import date
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from messages.account import AccountProfileChanged
 from messages.approval import ApprovalAgencyListReceived, ApprovalFollowedUp
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.credential import CredentialChanged, CredentialRosterReceived
-from messages.list import ListRequested
 from messages.mail import MailBounced
 from notifier.transport import Refused
 from store.patients import proposals
@@ -20,7 +17,6 @@ from store.reviews import reviews
 from tests.helpers.account_life import suspension
 from tests.helpers.databases import change
 from tests.helpers.help_desk import opened, ticket_acts
-from tests.helpers.histories import SearchOffice
 from tests.helpers.inboxes import ADMINISTRATOR, Inboxes
 from tests.helpers.license_lists import EXPIRES, add_accounts, day, licenses, load_list
 from tests.helpers.people import OFFICER, open_account
@@ -275,14 +271,6 @@ NEWS = {
 LASTING_TASKS = {"addresses-marked", "possible-patient-matches"}
 
 
-async def count_new_tickets(site):
-    """Read the retired section, which only a request for its key shows."""
-    bench, key = site.bench, make_key()
-    request = ListRequested(list="today", only="new-tickets", administrator=ADMINISTRATOR, answer_key=public_part(key))
-    reply = await SearchOffice(bench.store, bench.programme, bench.now).send(request)
-    return sum(section["number"] for section in json.loads(open_sealed(reply.result["sealed"], key)).get("items", ()))
-
-
 async def cause_news(site):
     await open_account(site.bench.store, "DR")
     await add_accounts(site.bench, account("OLD", "Pharmacist", license_number="PCT.7"))
@@ -320,7 +308,7 @@ async def test_the_next_business_day_has_all_news_and_the_day_after_none(site, h
         mail = await read_next_email(site, days=days)
     assert [key for key, row in NEWS.items() if row not in mail.text] == []
     assert "low priority, opened" in mail.text
-    assert (NEWS.keys() - (await read_cards(site)).keys(), await count_new_tickets(site)) == (set(), 1)
+    assert NEWS.keys() - (await read_cards(site)).keys() == set()
     mail = await read_next_email(site)
     assert [key for key, row in NEWS.items() if mail and row in mail.text] == []
-    assert (NEWS.keys() & (await read_cards(site)).keys(), await count_new_tickets(site)) == (LASTING_TASKS, 0)
+    assert NEWS.keys() & (await read_cards(site)).keys() == LASTING_TASKS
