@@ -24,14 +24,12 @@ LoadEntries = Callable[[int, int], Awaitable[Sequence[DigestEntry]]]
 class SectionRows:
     """The content of a section. A row can stand for several items: "3 messages failed" is one row, and its ``number`` is 3."""
 
-    rows: tuple[str, ...] = ()
-    """The first rows as sentences, which is how programs for earlier releases pass and read them. Use ``entries`` instead."""
     number: int = 0
     """How many items are pending. If this is 0 in every section, the email is not sent."""
     left_out: int = 0
     """How many rows follow the first ones."""
-    entries: tuple[DigestEntry, ...] = field(default=(), compare=False)
-    """The first rows. If they are omitted, they are parsed from ``rows``."""
+    entries: tuple[DigestEntry, ...] = ()
+    """The first rows."""
     load_entries: LoadEntries | None = field(default=None, compare=False, repr=False)
     """Loads any part of the list. It can be called only within the transaction that found the section."""
     is_paged_by_database: bool = field(default=False, compare=False)
@@ -39,9 +37,10 @@ class SectionRows:
     is_incomplete: bool = field(default=False, compare=False)
     """Whether a scheduled job has yet to look for more rows."""
 
-    def __post_init__(self) -> None:
-        if not self.entries:
-            object.__setattr__(self, "entries", tuple(map(to_entry, self.rows)))
+    @property
+    def rows(self) -> tuple[str, ...]:
+        """Return the first rows as sentences."""
+        return tuple(entry.sentence() for entry in self.entries)
 
     @property
     def row_count(self) -> int:
@@ -93,5 +92,4 @@ def build_rows(
 ) -> SectionRows:
     """Return a section that begins with these rows, and has ``left_out`` more."""
     entries = tuple(map(to_entry, rows))
-    sentences = tuple(entry.sentence() for entry in entries)
-    return SectionRows(sentences, number=number, left_out=left_out, entries=entries, load_entries=load_entries)
+    return SectionRows(number=number, left_out=left_out, entries=entries, load_entries=load_entries)

@@ -2,7 +2,7 @@
 
 Each item is one JSON text under a *position*. For the section at position 7 of the digest, these are:
 
-* 7: its rows, with only the fields that earlier releases accept after a rollback.
+* 7: its rows, as earlier releases stored them.
 * 10,007: its highlights.
 * 20,007: its complete rows.
 
@@ -50,7 +50,7 @@ async def load(tx: Transaction, position: int) -> StoredItem | None:
 async def load_latest(tx: Transaction, position: int, later_position: int) -> StoredItem | None:
     """Return the newer of the items at two positions. If both are from one day, return the one at the greater position.
 
-    This chooses a section's complete rows, unless an earlier release has stored newer rows since a rollback.
+    This chooses a section's complete rows, unless only an earlier release has stored any.
     """
     return _read_item(await tx.row("digest_sections.latest", place=position, later_place=later_position))
 

@@ -1,6 +1,5 @@
 """The rows of the digest are data: links and names do not depend on their wording. Earlier forms of rows still work."""
 
-import json
 from dataclasses import replace
 from datetime import date
 
@@ -8,6 +7,7 @@ import pytest
 
 from handlers.context import Context
 from handlers.digest import DigestEntry, Section, SectionRows, first_rows, load_section_rows
+from handlers.digest._rows import build_rows
 from handlers.lists import today as today_list
 from handlers.operations import _daily_digest
 from notifier.render import build_preview
@@ -85,10 +85,9 @@ async def test_the_number_of_rows_left_out_links_to_no_account(bench, monkeypatc
     assert mail.html.count("/admin/accounts/") == 5
 
 
-@pytest.mark.parametrize("make", [first_rows, lambda rows: SectionRows(tuple(rows), 1)])
-async def test_a_section_that_returns_sentences_keeps_its_links(bench, monkeypatch, make):
+async def test_a_section_that_returns_sentences_keeps_its_links(bench, monkeypatch):
     sentence = f"ADA: by {RANDOM}, asked today"
-    only_section(monkeypatch, make([sentence]))
+    only_section(monkeypatch, first_rows([sentence]))
     await bench.sweep(TODAY, "administrators_digest")
     assert await portal_rows(bench) == [("ADA", "Sam Alder", "by Sam Birch, asked today")]
     assert bench.digest == {"Waiting (1)": [sentence]}
@@ -100,15 +99,7 @@ async def test_rows_that_0_4_0_stored_keep_their_links(bench, monkeypatch):
     await bench.store.write(lambda tx: digest_sections.save(tx, 1, TODAY, '[["ADA, guessing, once"], 3, 2]'))
     assert await portal_rows(bench) == [("ADA", "Sam Alder", "guessing, once")]
     kept = await bench.store.read(lambda tx: load_section_rows(context_of(bench, tx), section))
-    assert kept == (TODAY, SectionRows(("ADA, guessing, once",), 3, 2))
-
-
-async def test_after_a_rollback_0_4_0_reads_the_stored_sentences(bench, monkeypatch):
-    only_section(monkeypatch, first_rows([DigestEntry("twice", "BO"), DigestEntry("once", "ADA")]), is_slow=always)
-    await bench.sweep(TODAY, "administrators_digest")
-    _, stored = await bench.store.read(lambda tx: digest_sections.load(tx, 1))
-    rows, number, left_out = json.loads(stored)
-    assert (tuple(rows), number, left_out) == (("BO, twice", "ADA, once"), 2, 0)
+    assert kept == (TODAY, build_rows(["ADA, guessing, once"], number=3, left_out=2))
 
 
 def test_an_email_that_0_4_0_left_in_the_outbox_keeps_its_links():
