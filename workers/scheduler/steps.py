@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import AsyncIterator
-from dataclasses import dataclass, field, replace
+from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
 from handlers.context import Context, Programme
 from handlers.sweeps import Change, IntervalSweep, ReadingContext, Sweep, run_in_pages
 from store.contract import Store
-from store.engines.reading import NeedsWriter, SnapshotPerQuery
+from store.engines.reading import SnapshotPerQuery
 from store.engines.server import identify_server, require_server
 from store.messaging.outbox import OutgoingMessage
 
@@ -56,28 +56,14 @@ async def plan_steps(
     server = await store.read(identify_server)
     keyed: list[OutgoingMessage] = []
     unkeyed: list[OutgoingMessage] = []
-    try:
-        # A page is a list of the emails and events that the sweep wants to send.
-        async for page in run_in_pages(sweep, context):
-            keyed += [message for message in page if message.key is not None]
-            unkeyed += [message for message in page if message.key is None]
-            while len(keyed) > _MESSAGES_MAX:
-                yield Step(context.now, messages=keyed[:_MESSAGES_MAX], server=server)
-                del keyed[:_MESSAGES_MAX]
-            while len(context.changes) > _CHANGES_MAX:
-                yield Step(context.now, changes=context.changes[:_CHANGES_MAX], server=server)
-                del context.changes[:_CHANGES_MAX]
-    except NeedsWriter:  # The sweep tried to write to its read-only transaction.
-        yield Step(now, changes=[_wrap_as_single_change(sweep)], is_last=True)
-    else:
-        yield Step(context.now, keyed + unkeyed, context.changes, is_last=True, server=server, error=context.error)
-
-
-def _wrap_as_single_change(sweep: Sweep | IntervalSweep) -> Change:
-    """Return a sweep that writes to ``context.tx`` as one change. Programs written for earlier releases have such sweeps."""
-
-    async def run(context: Context) -> None:
-        async for page in run_in_pages(sweep, replace(context, outgoing=[])):
-            context.outgoing += page
-
-    return run
+    # A page is a list of the emails and events that the sweep wants to send.
+    async for page in run_in_pages(sweep, context):
+        keyed += [message for message in page if message.key is not None]
+        unkeyed += [message for message in page if message.key is None]
+        while len(keyed) > _MESSAGES_MAX:
+            yield Step(context.now, messages=keyed[:_MESSAGES_MAX], server=server)
+            del keyed[:_MESSAGES_MAX]
+        while len(context.changes) > _CHANGES_MAX:
+            yield Step(context.now, changes=context.changes[:_CHANGES_MAX], server=server)
+            del context.changes[:_CHANGES_MAX]
+    yield Step(context.now, keyed + unkeyed, context.changes, is_last=True, server=server, error=context.error)
