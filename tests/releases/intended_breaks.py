@@ -7,6 +7,7 @@ so ``command pmp pause`` covers the command with all its flags. Names that datab
 import re
 
 INTENDED_BREAKS = (
+    "command pmp patients told-apart",
     "section new-tickets",
     "section overdue-tickets",
     "section unanswered-critical-and-high-tickets",

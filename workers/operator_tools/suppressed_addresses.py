@@ -28,9 +28,7 @@ RESTORE: Final = Action(
     read=bounces.get,
     write=as_action_writer(bounces.restore_for_operator),
 )
-_SOFT: Final = ("soft", "doubtful")
-"""The status filter for soft bounces, and its name in earlier releases."""
-_STATUS = re.compile(rf"[245](\.[0-9]{{1,3}}){{0,2}}|{'|'.join(_SOFT)}")
+_STATUS = re.compile(r"[245](\.[0-9]{1,3}){0,2}|soft")
 _DOMAIN = re.compile(r"[\w-]{1,63}(\.[\w-]{1,63}){1,20}")
 
 
@@ -81,6 +79,6 @@ def _matches_filters(suppressed: SuppressedAddress, domain: str, status: str, pe
 def _has_status(suppressed: SuppressedAddress, status: str) -> bool:
     if suppressed.status is None:
         return False
-    if status in _SOFT:
+    if status == "soft":
         return not is_mailbox_gone(suppressed.status)
     return f"{suppressed.status}.".startswith(f"{status}.")  # The dots keep 5.1.1 from matching 5.1.10.

@@ -185,7 +185,7 @@ COMMANDS_WITHOUT_PATIENTS = {
     "pmp kinds": "list show describe",
     "pmp mail": "bounce stopped restore list show test templates preview",
     "pmp outbox": "list release discard retry rerender",
-    "pmp patients": "list merge decline undo tell-apart told-apart",
+    "pmp patients": "list merge decline undo tell-apart",
     "pmp publishers": "add password remove sync list permissions",
     "pmp rebuild": "treatments",
     "pmp submissions": "list show report",

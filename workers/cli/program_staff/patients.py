@@ -208,7 +208,7 @@ async def undo(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     return await _send_decision(PatientMergeUndone, {"proposal": no}, why, by, "The patients are separate again.")
 
 
-@app.command(name="tell-apart", alias="told-apart")
+@app.command(name="tell-apart")
 async def tell_apart(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     """Separate the records of two people who appear in the same patient report.
 

@@ -26,7 +26,6 @@ def listed(site, pmp):
         ("--status 5.1.1", [BO]),
         ("--status 5.1", [CY, BO]),
         ("--status soft", [ADA]),
-        ("--status doubtful", [ADA]),
         ("--since 2026-03-02 --until 2026-03-04", [CY, BO]),
     ],
 )
