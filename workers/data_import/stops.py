@@ -74,10 +74,6 @@ def find_stops(file: Path, survey: FileSurvey, sample: Profile, accepted: Collec
     if survey.has_refused_rows:  # An earlier import selected these rows for their errors, and checked their mapping.
         return []
     accepted_columns = {columns_by_name[name.casefold()] for name in accepted}
-    # The column ``product_qualifier`` marks a fill as a compound. Scripts written for release 0.5.0 accept that column in order
-    # to import compounds without ingredients, so accepting it also accepts the ingredients column.
-    if "product_qualifier" in accepted_columns:
-        accepted_columns.add(INGREDIENTS)
     suspicions = [*_find_unusable_columns(survey, sample), *_find_placeholder_animal_names(survey, sample)]
     return [
         Stop(
