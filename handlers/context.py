@@ -50,11 +50,6 @@ class Programme:
     on_call: tuple[str, ...] = ()
     """The people who get emails about critical tickets at any hour (rule 74). If empty, the administrators do."""
 
-    @property
-    def critical_ticket_recipients(self) -> tuple[str, ...]:
-        """Return the people who get emails about critical tickets."""
-        return self.on_call or self.administrators
-
     operators_on_call: tuple[str, ...] = ()
     """Who gets an email about an urgent operator alert."""
     programme_manager: str | None = None

@@ -55,11 +55,6 @@ async def load_entries(tx: Transaction, numbers: Collection[str]) -> dict[str, D
     return {number: match.dispenser for number, match in (await find_pharmacies(tx, numbers)).items()}
 
 
-async def load_entry(tx: Transaction, number: str) -> Dispenser | None:
-    """Return the pharmacy of one number of any kind, or None."""
-    return (await load_entries(tx, [number])).get(number)
-
-
 async def list_record_numbers(tx: Transaction, dispenser: Dispenser) -> list[str]:
     """Return the current, former and unregistered numbers that identify a pharmacy, in this order."""
     sites = await treatment_statuses.load_other_sites(tx, dispenser.dispenser)

@@ -9,7 +9,6 @@ import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from itertools import islice
 from typing import IO, Any, NamedTuple
 
 from messages.envelope import OriginalBody
@@ -74,10 +73,6 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         self.taken += 1
         self.redelivered += one.redelivered
         self.put_nowait(one)
-
-    def peek(self, limit: int) -> list[Delivered]:
-        """Return the next deliveries, up to the limit, without removing them. Those whose bodies are on disk are left out."""
-        return [delivery for delivery in islice(self._queue, limit) if delivery.tag not in self._on_disk]
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""

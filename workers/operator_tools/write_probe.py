@@ -47,10 +47,6 @@ class WriteProbe:
     _trial: asyncio.Task[StoreAway | None] | None = field(default=None, init=False)
     _last_error: StoreAway | None = field(default=None, init=False)
 
-    async def describe_full_disk(self, now: datetime) -> str | None:
-        """Return a sentence if the disk of the database is full."""
-        return (await self._diagnose(now)).disk_problem
-
     async def require_writable(self, now: datetime) -> None:
         """Raise ``StoreAway`` if the disk of the database is full, or if the trial fails for any other reason."""
         diagnosis = await self._diagnose(now)

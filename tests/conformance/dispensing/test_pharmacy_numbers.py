@@ -24,7 +24,9 @@ async def find(registry, *numbers):
 
 async def list_numbers(registry, number):
     async def read(tx):
-        return await pharmacy_numbers.list_record_numbers(tx, await pharmacy_numbers.load_entry(tx, number))
+        return await pharmacy_numbers.list_record_numbers(
+            tx, (await pharmacy_numbers.load_entries(tx, [number]))[number]
+        )
 
     return await registry.store.read(read)
 

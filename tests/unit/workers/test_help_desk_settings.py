@@ -29,13 +29,7 @@ def test_a_file_says_the_same(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -
     monkeypatch.setenv("PMP_SETTINGS_FILE", str(file))
     settings = load_settings()
     assert settings.programme.ticket_resolution.low == "20 business days"
-    assert build_programme(settings).critical_ticket_recipients == ("night@example.org",)
-
-
-def test_without_a_watch_the_administrators_keep_it() -> None:
-    """Nothing critical is told to nobody."""
-    programme = build_programme(load_settings(administrators=("a@example.org",)))
-    assert programme.critical_ticket_recipients == programme.administrators == ("a@example.org",)
+    assert build_programme(settings).on_call == ("night@example.org",)
 
 
 @pytest.mark.parametrize(
