@@ -49,13 +49,6 @@ class AccessHistory(NamedTuple):
     """Whether there were so many that the oldest may be missing."""
 
 
-async def load_accesses(
-    tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
-) -> tuple[Access, ...]:
-    """Return who saw the records of these patient IDs, newest first."""
-    return (await load_access_history(tx, people, policy, is_for_patient=is_for_patient)).accesses
-
-
 async def load_access_history(
     tx: Transaction, people: Collection[str], policy: Policy, *, is_for_patient: bool
 ) -> AccessHistory:
