@@ -5,8 +5,6 @@ A suppressed address (also called marked or stopped) gets only urgent emails dur
 
 from __future__ import annotations
 
-import json
-from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
@@ -92,12 +90,6 @@ async def restore_if_reached(tx: Transaction, address: str, *, emailed_at: datet
         tx, "bounces.restore_if_reached", address_key=key, emailed_at=emailed_at, now=now
     ):
         await record(tx, Bounce(address, "restored", now, seq=0, actor="system", text="An email was delivered."))
-
-
-async def select_suppressed(tx: Transaction, keys: Collection[str]) -> frozenset[str]:
-    """Return which of these normalized addresses are suppressed."""
-    rows = await tx.rows("bounces.marked_among", keys=json.dumps(sorted(keys)))
-    return frozenset(row["address_key"] for row in rows)
 
 
 async def find_suppression(tx: Transaction, address: str) -> SuppressedAddress | None:

@@ -25,7 +25,7 @@ async def _restore(bench: HandlerBench, address: str = ROBIN) -> Outcome:
 
 
 async def _is_marked(bench: HandlerBench) -> bool:
-    return ROBIN in await bench.store.read(lambda tx: bounces.select_suppressed(tx, {ROBIN}))
+    return await bench.store.read(lambda tx: bounces.find_suppression(tx, ROBIN)) is not None
 
 
 async def test_a_permanent_bounce_marks_the_address(bench: HandlerBench) -> None:
