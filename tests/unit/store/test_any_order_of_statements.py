@@ -66,7 +66,7 @@ async def store_statement(tx: Transaction, said: Statement, seq: int) -> Counts:
     counts = Counts()
     match said.status:
         case "new":
-            await dispensations.store_new(tx, [content(said)], now=NOW, seq=seq, counts=counts)
+            await dispensations.store_new_records(tx, [content(said)], now=NOW, seq=seq, counts=counts)
         case "revise":
             await dispensations.revise(tx, content(said), now=NOW, seq=seq, counts=counts)
         case _:
@@ -200,7 +200,7 @@ async def store_file(tx: Transaction, file: File, seq: int) -> Counts:
     for status, group in groupby(file.says, key=lambda one: one[0]):
         contents = [content(Statement("RX1", status, file.minute, days)) for _, days in group]
         if status == "new":
-            await dispensations.store_new(tx, contents, now=NOW, seq=seq, counts=counts)
+            await dispensations.store_new_records(tx, contents, now=NOW, seq=seq, counts=counts)
             continue
         change = dispensations.revise if status == "revise" else dispensations.void
         for one in contents:
