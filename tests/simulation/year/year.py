@@ -136,7 +136,8 @@ class Year:
 
     async def missed(self) -> Counter[str]:
         """Return the number of missed reviews by prescriber."""
-        found = await self.store.read(lambda tx: treatments.missed_counts(tx, from_on=on(-30), to_on=on(DAYS)))
+        counts = await self.store.read(lambda tx: treatments.missed_by_prescriber(tx, from_on=on(-30), to_on=on(DAYS)))
+        found = {prescriber: number for prescriber, number, _ in counts}
         everybody = [f"D{number}" for number in range(self.story.prescribers)]
         names = {"-".join(filter(None, number_of(name))): name for name in everybody}
         return Counter({names[number]: count for number, count in found.items()})

@@ -44,7 +44,8 @@ async def missed_reviews(bench):
     projection = TreatmentsProjection(bench.store, bench.programme, lambda: bench.now, "test")
     while not await projection.is_done():
         await projection.run_once()
-    return await bench.store.read(lambda tx: treatments.missed_counts(tx, from_on=date.min, to_on=date.max))
+    found = await bench.store.read(lambda tx: treatments.missed_by_prescriber(tx, from_on=date.min, to_on=date.max))
+    return {prescriber: number for prescriber, number, _ in found}
 
 
 async def overdue_notices(bench, *days):
