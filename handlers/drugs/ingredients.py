@@ -10,7 +10,7 @@ import re
 import tomllib
 from collections.abc import Mapping, Sequence
 from decimal import Decimal
-from functools import cache, lru_cache
+from functools import cache
 from importlib import resources
 from types import MappingProxyType
 from typing import Any, Final
@@ -182,21 +182,3 @@ def _normalize_form(dosage_form: str) -> str:
     if "extended release" in qualifiers and base_form != "patch":
         return f"ER {base_form}"
     return base_form.strip()
-
-
-@lru_cache(maxsize=20_000)
-def compute_mme_per_unit(ingredient: str, strength: str) -> Decimal | None:
-    """Return the MME of one tablet, milliliter or patch, or None if the ingredient or the strength is unknown.
-
-    This ignores the route and the form. ``handlers.drugs.doses.daily_dose`` takes them into account.
-    """
-    for name, label_strength in parse_ingredient_strengths(ingredient, strength).items():
-        _, mg, per_unit = label_strength.amount(name)
-        if per_unit == "h":  # a patch, whose factor is for one microgram an hour
-            factor = load_mme_factors().get(f"{name}_patch")
-            if factor is None or not label_strength.is_hourly:
-                return None
-            return mg * _MCG_PER_MG * factor
-        if name in load_mme_factors():
-            return mg * load_mme_factors()[name]
-    return None

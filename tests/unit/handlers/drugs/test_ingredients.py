@@ -2,11 +2,9 @@
 
 from __future__ import annotations
 
-from decimal import Decimal
-
 import pytest
 
-from handlers.drugs.ingredients import compute_mme_per_unit, read_composition
+from handlers.drugs.ingredients import read_composition
 from store.dispensing.drugs import Composition
 
 
@@ -45,23 +43,3 @@ from store.dispensing.drugs import Composition
 def test_composition_is_read_from_the_fda(given: tuple[str, str, str, str], composition: tuple[str, str, str]) -> None:
     """Salts are left out, the monitored drug stands first, and no short form can be misread."""
     assert read_composition(*given) == Composition(*composition)
-
-
-@pytest.mark.parametrize(
-    ("ingredient", "strength", "mme"),
-    [
-        ("oxycodone", "10 mg", "15"),
-        ("hydrocodone/acetaminophen", "7.5/325 mg", "7.5"),
-        ("codeine/guaifenesin", "10/100 mg/5 mL", "0.3"),
-        ("morphine", "0.02 g", "20"),
-        ("fentanyl", "25 mcg/h", "180"),
-        ("buprenorphine/naloxone", "8/2 mg", "0"),
-        ("fentanyl", "100 mcg", None),
-        ("dihydrocodeine", "16 mg", None),
-        ("oxycodone", "", None),
-        ("", "10 mg", None),
-    ],
-)
-def test_rule_29_equivalents_of_a_unit(ingredient: str, strength: str, mme: str | None) -> None:
-    """An unknown amount is none, and never zero."""
-    assert compute_mme_per_unit(ingredient, strength) == (None if mme is None else Decimal(mme))
