@@ -54,13 +54,7 @@ class Finding:
     includes: Callable[[Failure], bool]
 
 
-async def find_site_fault(
-    tx: Transaction,
-    failure: Failure,
-    earlier: Sequence[Failure],
-    *,
-    failures_max: int = 0,  # noqa: ARG001 - programs for 0.8.0 pass it
-) -> Finding | None:
+async def find_site_fault(tx: Transaction, failure: Failure, earlier: Sequence[Failure]) -> Finding | None:
     """Return why a stored failure is the site's fault, or None if it counts against its address.
 
     ``earlier`` has the address's other failures, newest first.

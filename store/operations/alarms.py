@@ -7,7 +7,6 @@ from collections.abc import Collection
 from datetime import datetime
 
 from store.contract import Transaction, format_db_timestamp, parse_timestamp
-from store.operations.recording import Recording
 
 
 async def list_emailed(tx: Transaction) -> frozenset[str]:
@@ -42,9 +41,7 @@ async def set_sources(tx: Transaction, alert: str, sources: Collection[str]) -> 
     alarm = await tx.row("alarms.one", need=alert)
     if alarm is None:
         return False
-    # After a rollback, the integrity check would report this statement in the audit trail as unknown.
-    unaudited_tx = tx.tx if isinstance(tx, Recording) else tx
-    changed_count = await unaudited_tx.run(
+    changed_count = await tx.run(
         "alarms.set_sources", need=alert, since_at=alarm["since_at"], sources=json.dumps(sorted(sources))
     )
     return changed_count == 1
