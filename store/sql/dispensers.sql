@@ -130,10 +130,6 @@ VALUES (:dispenser, :reason, :from_on, :to_on, :seq)
 INSERT INTO dispenser_exemptions (dispenser, reason, from_on, to_on, ends_with_fill, seq)
 VALUES (:dispenser, :reason, :from_on, :to_on, 1, :seq)
 
--- name: has_exemption
-SELECT no FROM dispenser_exemptions
-WHERE dispenser = :dispenser AND from_on = :from_on AND reason = :reason AND ends_with_fill = :ends_with_fill
-
 -- name: end_exemption
 -- Exemptions that last longer end on this day. One that had not begun never applies.
 UPDATE dispenser_exemptions SET to_on = :ended_on, is_shortened = CASE reason WHEN '' THEN 0 ELSE 1 END,
