@@ -239,8 +239,9 @@ async def _compare_waits(template: Template, size: Size, fills: int) -> Row:
         await migration.release_projection()
         await time_alert(site, 0)  # The first file of a process takes longer.
         await migration.hold_projection()
-        for table, file in zip(("fills", "reviews"), migration.write_extracts(), strict=True):
-            await migration.run("import", table, file)
+        fills_file, reviews_file = migration.write_extracts()
+        await migration.run("import", "fills", fills_file, _extracted(days_ago=3))
+        await migration.run("import", "reviews", reviews_file)
         await migration.release_projection()
         busy: list[float] = []
         idle: list[float] = []

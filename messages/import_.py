@@ -63,12 +63,14 @@ __all__ = [
     "ComparedFills",
     "FillPeriod",
     "FillsContained",
+    "FinishedFills",
     "FinishedLicenses",
     "ImportAccounts",
     "ImportComparison",
     "ImportDelegates",
     "ImportDispensers",
     "ImportFills",
+    "ImportFillsFinished",
     "ImportInvitations",
     "ImportLicenses",
     "ImportLicensesFinished",
@@ -591,6 +593,34 @@ class ImportFills(TableBatch):
         if self.exemptions and len(self.exemptions) != len(self.rows):
             raise ValueError("exemptions requires an entry for each row")
         return self
+
+
+class FinishedFills(Result):
+    """What all runs of an extract have left to do."""
+
+    uncorrected: int
+    """How many rejected rows have not been imported again."""
+
+
+class ImportFillsFinished(Message):
+    """Ends one run of an import of fills, and says how many rows it rejected. Some of those never reach the workers.
+
+    The fills of uncorrected rows seem to be missing from the extract, so check the reply before you send `import.withdrawal`.
+    """
+
+    about = ""
+    rights = allow()
+    returns = FinishedFills
+    sample = '{"extracted_at": "2025-12-01T06:00:00Z", "run": "fills-1", "rejected": 2}'
+
+    extracted_at: Moment
+    """When the extract was created."""
+    run: ShortLine
+    """Identifies the run's files. Its counts replace those of an earlier run with the same value."""
+    rejected: Annotated[int, Field(ge=0, lt=2**31)]
+    """How many rows the run rejected."""
+    corrected: Annotated[int, Field(ge=0, lt=2**31)] = 0
+    """How many of the run's rows an earlier run had rejected."""
 
 
 class PharmacyMonth(Result):

@@ -32,6 +32,6 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "card.list_loaded", "card.roster_received", "card.unlisted_ended",
         "credential.roster_received", "dispensation.file_submitted", "dispensation.file_uploaded",
         "dispensation.record_submitted", "dispensation.records_submitted", "dispensation.zero_reported", "import.fills",
-        "import.licenses", "import.licenses_finished", "import.withdrawal",
+        "import.fills_finished", "import.licenses", "import.licenses_finished", "import.withdrawal",
     ),
 }  # fmt: skip

@@ -2,20 +2,28 @@
 
 For example, a treatment program is sold and becomes a pharmacy. Only its former DEA number stays hidden from law enforcement.
 A later extract must leave the program's fills there, whether it names that number, the buyer's, or the NPI that both have.
+A new fill with only that NPI may be the seller's or the buyer's, so it is rejected.
 """
 
 from __future__ import annotations
 
 from collections.abc import Container, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from handlers.switching.key_conflicts import FillRow
+from messages.import_ import RefusedRow
+from messages.record_layout import JSON_NAMES
 from store.contract import Transaction
 from store.dispensing import dispensations, number_holders
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.number_holders import FillId, StoredFill
 from store.fill_rows import FillKey
+
+_NEEDS_DEA: Final = (
+    "is required for this pharmacy, because an opioid treatment program has had its other numbers. Enter the DEA number "
+    "under which the fill was dispensed"
+)
 
 
 class _Rank(NamedTuple):
@@ -28,13 +36,16 @@ class _Rank(NamedTuple):
 
 
 async def keep_former_numbers(
-    tx: Transaction, rows: Sequence[FillRow], entries: Mapping[str, Dispenser]
-) -> Sequence[FillRow]:
-    """Return the rows, each under the number that its fill belongs to. ``entries`` has the pharmacy of each row's number."""
+    tx: Transaction, rows: Sequence[FillRow], entries: Mapping[str, Dispenser], without_dea: Container[int]
+) -> tuple[Sequence[FillRow], Sequence[RefusedRow]]:
+    """Return the rows, each under the number that its fill belongs to, and those for which that cannot be told.
+
+    ``entries`` has the pharmacy of each row's number, and ``without_dea`` the positions of the rows that name no DEA number.
+    """
     earlier_numbers = {number: _list_earlier_numbers(entry) for number, entry in entries.items()}
     affected = [row for row in rows if earlier_numbers.get(row.content.dispenser)]
     if not affected:
-        return rows
+        return rows, ()
     choices = {
         number: sorted({number, entry.numbers[0], *earlier_numbers[number]}) for number, entry in entries.items()
     }
@@ -44,7 +55,10 @@ async def keep_former_numbers(
     # Unlike ``fills``, this includes the records that an earlier release moved away from a protected number.
     protected_keys = await dispensations.lock_last_versions(tx, {key for key in keys if key.dispenser in protected})
 
+    protected_now = await number_holders.find_treatment_numbers(tx, {row.content.dispenser for row in affected})
+
     renumbered = {}
+    refused = {}
     for row in affected:
         content, entry = row.content, entries[row.content.dispenser]
         ranks = {
@@ -52,12 +66,16 @@ async def keep_former_numbers(
             for number in choices[content.dispenser]
         }
         best = max(ranks, key=ranks.__getitem__)
+        is_placed = ranks[best].has_same_fill or best in protected or best in protected_now or row.status == "void"
+        if row.position in without_dea and not is_placed and protected & earlier_numbers[content.dispenser]:
+            refused[row.position] = RefusedRow(row=row.position, field=JSON_NAMES["PHA03"], text=_NEEDS_DEA)
+            continue
         renumbered[row.position] = row._replace(content=content._replace(dispenser=best))
         # A later row of this batch may revise or void the fill under another number.
         fills[_identify_fill(_build_key(content, best))][content.quantity] = StoredFill(
             content.quantity, row.status != "void", content.patient_last_name, content.patient_born_on, entry.dispenser
         )
-    return [renumbered.get(row.position, row) for row in rows]
+    return [renumbered.get(row.position, row) for row in rows if row.position not in refused], list(refused.values())
 
 
 def _rank(

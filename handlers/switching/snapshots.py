@@ -5,7 +5,7 @@ from __future__ import annotations
 from handlers.context import HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import ReplyPolicy, handles
-from messages.import_ import ImportComparison, ImportWithdrawal
+from messages.import_ import FinishedFills, ImportComparison, ImportFillsFinished, ImportWithdrawal
 from store.switching import snapshots
 
 
@@ -14,6 +14,12 @@ async def compare_fills(context: HandlerContext[ImportComparison]) -> Done:
     """Count one page of imported fills."""
     counts = await snapshots.compare_extract(context.tx, context.message, seq=context.seq)
     return Done(counts.as_json())
+
+
+@handles(ImportFillsFinished)
+async def finish_fills(context: HandlerContext[ImportFillsFinished]) -> Done:
+    """Remember the rows that a run rejected, so that a later command does not void their fills."""
+    return Done(FinishedFills(uncorrected=await snapshots.finish_run(context.tx, context.message)).as_json())
 
 
 @handles(ImportWithdrawal)

@@ -17,11 +17,18 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime
 from typing import Final, Literal, NamedTuple
 
-from messages.import_ import ComparedFills, ImportComparison, ImportWithdrawal, PharmacyMonth, WithdrawnFills
-from store.contract import Row, Transaction
+from messages.import_ import (
+    ComparedFills,
+    ImportComparison,
+    ImportFillsFinished,
+    ImportWithdrawal,
+    PharmacyMonth,
+    WithdrawnFills,
+)
+from store.contract import Row, Transaction, parse_timestamp
 from store.dispensing import dispensations, dispensers
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.extracts import backdate_extract_time
+from store.dispensing.extracts import backdate_extract_time, restore_real_time
 from store.dispensing.order import MessageStamp
 from store.fill_rows import read_fill_key
 
@@ -61,6 +68,24 @@ class _Extract(NamedTuple):
         if is_same:
             return "same"
         return "older" if last_message < MessageStamp(self.said_at, self.last_batch_seq) else "newer"
+
+
+async def add_extract(tx: Transaction, said_at: str) -> None:
+    """Record that fills of this extract were imported."""
+    await tx.run("snapshots.add_extract", said_at=said_at)
+
+
+async def find_newest_extract_time(tx: Transaction) -> datetime | None:
+    """Return when the newest imported extract was made, or None if no fills were ever imported."""
+    row = await tx.row("snapshots.newest_extract")
+    return parse_timestamp(restore_real_time(row["said_at"])) if row else None
+
+
+async def finish_run(tx: Transaction, run: ImportFillsFinished) -> int:
+    """Store a run's counts, and return how many rejected rows of its extract are still to be corrected."""
+    said_at = backdate_extract_time(run.extracted_at)
+    await tx.run("snapshots.put_run", said_at=said_at, run=run.run, rejected_rows=run.rejected - run.corrected)
+    return max(sum(row["rejected_rows"] for row in await tx.rows("snapshots.runs", said_at=said_at)), 0)
 
 
 async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: int) -> ComparedFills:

@@ -12,6 +12,7 @@ from tests.helpers import asap_files
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.databases import rows
 from tests.helpers.histories import OFFICE, SearchOffice
+from workers.data_import._asap_fills import open_asap_files
 from workers.data_import.fills import FillReader
 from workers.data_import.refused import RefusedRows
 
@@ -43,6 +44,9 @@ class Switch:
         """Return how many rows were stored and repeated, and the line and column of each refusal."""
         file = self.folder / "extract"
         file.write_bytes(content.encode() if isinstance(content, str) else content)
+        with file.open("rb") as stream, open_asap_files(stream) as members:
+            if not members:  # A table has no time of its own.
+                options.setdefault("extracted_at", datetime(2026, 6, 1, tzinfo=UTC))
         reader = FillReader(column_map or ColumnMap(), Policy(), **options)
         reader.check_header(file)
         stored, repeated, refused = 0, 0, []

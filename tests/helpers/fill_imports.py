@@ -44,6 +44,8 @@ class Operator:
     async def imports(self, table, *, columns=None, dry_run=False, accept=(), **flags):
         """Return the exit code, and how many fills are lacking and withdrawn."""
         file = table if isinstance(table, Path) else spreadsheet(self.folder / "fills.csv", table)
+        if not isinstance(table, Path):
+            flags.setdefault("extracted_at", FIRST)
         if columns:
             (self.folder / "map.toml").write_text(columns)
         options = Options(

@@ -9,7 +9,7 @@ from typing import Final, NamedTuple
 from messages import fill_columns
 from messages.dispenser import Exempt
 from messages.fill_columns import COLUMNS, EXTRACTED_AT
-from messages.import_ import BatchRange, ImportFills
+from messages.import_ import ImportFills
 from messages.sheets.sheet import Column, Sheet
 from workers.data_import.batches import (
     SourceRow,
@@ -41,8 +41,7 @@ class BatchHeader(NamedTuple):
     separator: str
     terminator: str
     extracted_at: datetime | None
-    earlier_batches: tuple[BatchRange, ...] | None = None
-    """The batches that belong to the same extract, if no time identifies the extract."""
+    """It is None only for rows that are refused."""
     created_at: datetime | None = None
     """The time in an ASAP file's header, if the operator has given the extract another."""
 

@@ -15,7 +15,6 @@ from messages.dispenser import Exempt
 from messages.files.table_files import open_table
 from messages.files.tables import Row, Table
 from messages.fill_columns import AS_IS, COLUMNS, EXEMPTION, EXTRACTED_AT, FillRows, WrongCell
-from messages.import_ import SEQ_MAX, BatchRange
 from messages.record_layout import VERSION
 from messages.sheets.cells import DateParser
 from messages.sheets.column_map import ColumnMap
@@ -31,8 +30,8 @@ from workers.data_import.batches import (
 )
 from workers.factory import now
 
-_ALL_BATCHES: Final = (BatchRange(first_seq=0, last_seq=SEQ_MAX),)
-"""A file of refused rows continues an earlier import. Without an extract time, any stored batch may belong to its extract."""
+NO_TIME: Final = "is required. Say when the extract was created, here or with --extracted-at"
+"""Without its time, an old extract would overwrite the fills of a newer one."""
 _EXEMPTION_INDEX: Final = COLUMNS.index(EXEMPTION)
 
 
@@ -72,7 +71,6 @@ class TableFills:
     ) -> None:
         self.selection = _ColumnSelection(table, column_map)
         self._extracted_at = extracted_at
-        self._is_file_of_refused_rows = any(name in REFUSAL_COLUMNS for name in table.unknown)
         self._calendar = DateParser(column_map.date_format, policy.zone)
         self._converter = _build_converter(file, column_map, self._calendar, policy)
 
@@ -87,19 +85,19 @@ class TableFills:
                 yield FillRow(batch_header, origin, reason=BROKEN_ROW_ERROR)
                 continue
             cells = self.selection.expand(origin.cells)
+            time_text = cells[EXTRACTED_AT_INDEX]
+            if not time_text and self._extracted_at is None:
+                yield FillRow(batch_header, origin, reason=NO_TIME, column=EXTRACTED_AT)
+                continue
             try:
-                if time_text := cells[EXTRACTED_AT_INDEX]:
-                    batch_header = self._parse_batch_header(time_text)
-                else:
-                    batch_header = default_header
+                batch_header = self._parse_batch_header(time_text) if time_text else default_header
                 asap_text = self._converter.text_of(cells)
                 yield FillRow(batch_header, origin, asap_text, _parse_exemption(cells[_EXEMPTION_INDEX]))
             except WrongCell as error:
                 yield FillRow(batch_header, origin, reason=error.cause, column=error.column)
 
     def _build_batch_header(self, extracted_at: datetime | None) -> BatchHeader:
-        earlier_batches = _ALL_BATCHES if self._is_file_of_refused_rows and extracted_at is None else None
-        return BatchHeader(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at, earlier_batches)
+        return BatchHeader(VERSION, fill_columns.SEPARATOR, fill_columns.TERMINATOR, extracted_at)
 
     def _parse_batch_header(self, text: str) -> BatchHeader:
         extract_time, _, file_time = text.partition(CREATED_SEPARATOR)

@@ -24,10 +24,11 @@ from messages.files.tables import Row, Table
 from messages.fill_columns import COLUMNS
 from messages.import_ import FILL_CHARS_MAX, ImportFills
 from messages.sheets.column_map import ColumnMap
+from workers.command_support.errors import WrongUse
 from workers.command_support.files import open_for_reading, prefix_errors_with_path
 from workers.data_import._asap_fills import AsapFills, check_asap_header, open_asap_files
 from workers.data_import._fill_rows import FILLS, FillRow
-from workers.data_import._table_fills import TableFills, parse_extract_time
+from workers.data_import._table_fills import NO_TIME, TableFills, parse_extract_time
 from workers.data_import.batches import (
     BATCH_BYTES,
     LIMITS,
@@ -55,8 +56,9 @@ class FillReader:
     Args:
         column_map: Translates the vendor's column names, dates and values into ours.
         policy: The program's rules, including its time zone.
-        extracted_at: When the files were made. If it is None, an ASAP header or a column may give the time.
+        extracted_at: When the files were made. If it is None, an ASAP header or a column must give the time.
         checks_rows: Whether rows that the workers would refuse count as refused already. A dry run sets this.
+            It stores nothing, so its rows need no time.
     """
 
     column_map: ColumnMap
@@ -79,13 +81,24 @@ class FillReader:
         SheetReader(FILLS, self.column_map, self.policy.zone).check_header(file)
 
     def survey(self, file: Path) -> FileSurvey:
-        """Check a file's header, and return its columns with a random sample of its rows."""
+        """Check a file's header, and return its columns with a random sample of its rows.
+
+        Raises:
+            WrongUse: The file is a table without a time.
+        """
         with open_for_reading(file) as stream:
             with prefix_errors_with_path(file), open_asap_files(stream) as members:
                 if members:
                     return self._survey_asap(file, members, stream)
             reader = SheetReader(FILLS, self.column_map, self.policy.zone, watch_survey=self.watch_survey)
-            return reader.survey(file, lambda table, rows: self._read_table(file, table, rows, stream))
+            survey = reader.survey(file, lambda table, rows: self._read_table(file, table, rows, stream))
+        lacks_times = any(fault.text == NO_TIME for batch in survey.sample for _, fault in batch.faults)
+        if lacks_times and not any(batch.origins for batch in survey.sample):
+            raise WrongUse(
+                f"{file} does not say when it was extracted. Specify that with --extracted-at or in a column named "
+                "extracted_at, so that an old extract cannot overwrite a newer one."
+            )
+        return survey
 
     def batches(self, file: Path) -> Iterator[ReadBatch]:
         """Yield the fills of a file.
@@ -115,7 +128,8 @@ class FillReader:
             yield from self._split_into_batches(reader.read(member), template, stream)
 
     def _read_table(self, file: Path, table: Table, rows: Iterable[Row], stream: IO[bytes]) -> Iterator[ReadBatch]:
-        reader = TableFills(file, table, self.column_map, self.policy, self.extracted_at)
+        extracted_at = self.extracted_at or (now() if self.checks_rows else None)
+        reader = TableFills(file, table, self.column_map, self.policy, extracted_at)
         cell_of = build_cell_reader(self.column_map, reader.selection.columns)
         template = ReadBatch(file, reader.selection.vendor_names, name_of=self.column_map.name_of, cell_of=cell_of)
         return self._split_into_batches(reader.read(rows), template, stream)

@@ -9,6 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
+from operator import attrgetter
 from pathlib import Path
 from typing import Final
 
@@ -81,6 +82,8 @@ class ImportJob:
         self.missing_links = MissingLinks()
         self._missing_rows = MissingRows(output_folder, table_name)
         self._surveys: list[FileSurvey] = []
+        self._first_number: str | None = None
+        """The prescription number in the first row, if the rows are fills."""
         self.counts = Counts()
         self.profile = Profile()
         """The statistics of columns and validation errors that the operator sees at the end."""
@@ -184,6 +187,9 @@ class ImportJob:
     def record_batch(self, batch: ReadBatch, result: ImportedRows | None) -> None:
         """Count a batch, and write its refused rows and warnings to their files. ``result`` is None if nothing was sent."""
         refused = list(batch.refused)  # These rows failed validation here, and were not sent.
+        if self._first_number is None and (batch.origins or refused):
+            first_row = min([*batch.origins, *(origin for origin, _ in refused)], key=attrgetter("line"))
+            self._first_number = batch.cell_of(first_row, "prescription_number") if first_row.is_whole else ""
         if result is None:
             self.counts.stored += len(batch.origins)
         else:
@@ -219,6 +225,7 @@ class ImportJob:
                 read=counts.read,
                 stored=counts.stored,
                 refused=counts.refused,
+                first_number=self._first_number or "",
                 is_correction=not has_original_file,
             )
 

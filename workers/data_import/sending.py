@@ -103,11 +103,9 @@ class BatchSender:
             Invalid: the workers did not handle the batch.
             BrokerAway: no answer came in time.
         """
-        if isinstance(batch, ImportFills):
-            batch = self.fills.link_to_extract(batch)
         result = await self._send_batch(batch)
         if isinstance(batch, ImportFills) and result.contained is not None:
-            self.fills.add(batch, result.contained, result.seq)
+            self.fills.add(batch, result.contained)
         return result
 
     async def _send_batch(self, batch: Batch) -> ImportedRows:
@@ -165,8 +163,8 @@ def _is_compared_in_every_run(batch: Batch) -> bool:
 def _is_outdated(batch: Batch, result: ImportedRows) -> bool:
     """Tell whether a batch must be handled again, although an earlier run has its answer."""
     if isinstance(batch, ImportFills):
-        # An earlier release did not say what a batch contained. Without a time of its own it would now count as the newest.
-        return result.contained is None and batch.extracted_at is not None
+        # An earlier release did not say what a batch contained.
+        return result.contained is None
     # A rejected row may be accepted once other data has been imported.
     return bool(result.refused) and batch.can_refusal_lapse
 

@@ -7,6 +7,7 @@ patient reports.
 
 from __future__ import annotations
 
+import hashlib
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
@@ -17,7 +18,9 @@ from messages.import_ import (
     WITHDRAWALS_MAX,
     ComparedFills,
     FillPeriod,
+    FinishedFills,
     ImportComparison,
+    ImportFillsFinished,
     ImportWithdrawal,
     WithdrawnFills,
 )
@@ -64,12 +67,20 @@ class Snapshot:
             raise WrongUse("--confirm-withdrawal requires --complete-for.")
 
     async def settle(
-        self, sender: BatchSender | None, *, read: int, stored: int, refused: int, is_correction: bool = False
+        self,
+        sender: BatchSender | None,
+        *,
+        read: int,
+        stored: int,
+        refused: int,
+        first_number: str,
+        is_correction: bool = False,
     ) -> None:
         """Compare a finished run with earlier imports, and withdraw the missing fills if the operator requested it.
 
         ``read``, ``stored`` and ``refused`` are the run's row counts. A dry run has no sender. ``is_correction`` means
         that all files have rows that an earlier import refused, which say nothing about what an extract lacks.
+        ``first_number`` is the prescription number in the first row.
         """
         if sender is None:
             if self.period is not None:
@@ -85,21 +96,23 @@ class Snapshot:
             self._report_other_runs(counts, surplus=counts.same - (read - stored))
             if self.period is None:
                 self._report_missing_fills(counts.older, sender.fills.periods, refused)
-        if refused and self.period is None and self.extracted_at is not None:
-            # A later command cannot know of these rows, because some never reach the workers.
-            self._report("Correct and import the rejected rows before you use --complete-for, or it voids their fills.")
-        if self.period is not None and self.extracted_at is not None:
-            corrected_count = read if is_correction else 0
-            await self._withdraw_missing_if_safe(
-                sender, self.period, self.extracted_at, refused, corrected_count=corrected_count
-            )
+        extracted_at = self.extracted_at or sender.fills.latest_at
+        if extracted_at is None:
+            return
+        corrected_count = read if is_correction else 0
+        # A corrected copy of a file has the same first prescription and as many rows, so its counts replace the file's.
+        run = hashlib.sha256(f"{is_correction} {read} {first_number}".encode()).hexdigest()[:32]
+        finished = ImportFillsFinished(extracted_at=extracted_at, run=run, rejected=refused, corrected=corrected_count)
+        answer = await send_import_message(sender.publisher, finished, sender.timeout_seconds)
+        if self.period is not None:
+            uncorrected = FinishedFills.model_validate(answer.result).uncorrected
+            await self._withdraw_missing_if_safe(sender, self.period, finished, uncorrected)
 
     def _report_other_runs(self, counts: ComparedFills, surplus: int) -> None:
         if surplus > 0:
             self._report(
                 "Fills for these pharmacies and dates that another run imported with the same extract time: "
-                f"{surplus:,}. They are treated as part of this extract. If that run rejected rows, --complete-for "
-                "voids their fills until you import the corrected rows. If it used an incorrect mapping, "
+                f"{surplus:,}. They are treated as part of this extract. If that run used an incorrect mapping, "
                 "repeat this import with a later --extracted-at and with --complete-for."
             )
         if counts.withdrawn_later:
@@ -124,18 +137,13 @@ class Snapshot:
             )
 
     async def _withdraw_missing_if_safe(
-        self,
-        sender: BatchSender,
-        period: FillPeriod,
-        extracted_at: datetime,
-        refused_count: int,
-        *,
-        corrected_count: int,
+        self, sender: BatchSender, period: FillPeriod, run: ImportFillsFinished, uncorrected: int
     ) -> None:
         """Report the period's missing fills, and withdraw them unless something suggests that the extract is incomplete.
 
-        ``corrected_count`` is the number of rows read if all files are corrected files of refused rows, and otherwise 0.
+        ``uncorrected`` is the number of rejected rows that all runs of the extract have left.
         """
+        extracted_at = run.extracted_at
         if not sender.fills.all_have_extract_time(extracted_at):
             self._refuse_withdrawal(
                 "Some rows were saved with a time that differs from --extracted-at. Compare that option with "
@@ -146,7 +154,7 @@ class Snapshot:
         comparison = ImportComparison(extracted_at=extracted_at, periods=(period,), by_pharmacy=True)
         counts, missing_fills = await _compare(sender, comparison)
         self._report_comparison(period, counts, missing_fills)
-        if reason := self._find_reason_not_to_withdraw(counts, missing_fills, refused_count, corrected_count):
+        if reason := self._find_reason_not_to_withdraw(counts, missing_fills, run, uncorrected):
             self._refuse_withdrawal(reason)
         elif counts.older:
             await self._withdraw(sender, period, extracted_at, missing_count=counts.older)
@@ -161,32 +169,26 @@ class Snapshot:
         if counts.newer:
             self._report(
                 f"Fills for these dates that came from a later extract and will not be changed: {counts.newer:,}. "
-                "If that import was incorrect, specify a later --extracted-at than it used. An import without "
-                "--extracted-at uses the time at which it ran."
+                "If that import was incorrect, specify a later --extracted-at than it used."
             )
 
     def _find_reason_not_to_withdraw(
-        self, counts: ComparedFills, missing_fills: MissingFills, refused_count: int, corrected_count: int
+        self, counts: ComparedFills, missing_fills: MissingFills, run: ImportFillsFinished, uncorrected: int
     ) -> str | None:
         missing_count = counts.older
-        if refused_count:
+        if run.rejected:
             return "Some rows were rejected. Correct them, and then import them with the same options."
         # If no other rows have this extract time, the rest of the extract must have been imported with another.
-        are_corrections_alone = corrected_count > 0 and counts.same <= corrected_count
-        if are_corrections_alone and missing_count > corrected_count:
+        are_corrections_alone = run.corrected > 0 and counts.same <= run.corrected
+        if are_corrections_alone and missing_count > run.corrected:
             return (
                 "Corrected rows alone are not a complete extract. Specify the --extracted-at "
                 "of the extract that they came from."
             )
-        if self.confirmed == missing_count:
+        doubt = _find_doubt(counts, missing_fills, uncorrected)
+        if doubt is None or self.confirmed == missing_count:
             return None
-        if exceeds_threshold(missing_count, _count_all(counts)):
-            return _ask_to_confirm(
-                f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing.", missing_count
-            )
-        if missing_fills.describe_gaps():
-            return _ask_to_confirm("The gaps listed above suggest that the extract is incomplete.", missing_count)
-        return None
+        return f"{doubt} To void these fills, repeat the command with --confirm-withdrawal {missing_count}."
 
     async def _withdraw(
         self, sender: BatchSender, period: FillPeriod, extracted_at: datetime, missing_count: int
@@ -217,11 +219,19 @@ def _count_all(counts: ComparedFills) -> int:
     return counts.older + counts.same + counts.newer
 
 
-def _ask_to_confirm(reason: str, missing_count: int) -> str:
-    return (
-        f"{reason} Check the period, and make sure that no file is missing or truncated. To void these fills, "
-        f"repeat the command with --confirm-withdrawal {missing_count}."
-    )
+def _find_doubt(counts: ComparedFills, missing_fills: MissingFills, uncorrected: int) -> str | None:
+    """Return what suggests that the missing fills are real, and what to check, or None."""
+    if uncorrected and counts.older:
+        return (
+            f"Rows of this extract that another run rejected, and that were not imported since: {uncorrected:,}. "
+            "Correct them, and then import them with the same options."
+        )
+    advice = "Check the period, and make sure that no file is missing or truncated."
+    if exceeds_threshold(counts.older, _count_all(counts)):
+        return f"More than {MISSING_PERCENT_MAX}% of the period's fills are missing. {advice}"
+    if missing_fills.describe_gaps():
+        return f"The gaps listed above suggest that the extract is incomplete. {advice}"
+    return None
 
 
 def parse_period(text: str | None) -> FillPeriod | None:

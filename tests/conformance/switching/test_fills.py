@@ -132,7 +132,7 @@ async def test_a_history_blames_no_pharmacy_for_days_without_a_duty(
 
     await store.write(register)
     await open_account(store, "ADA", PRESCRIBER, dea="AS1234563")
-    await switch.imports(asap(fill()))
+    await switch.imports(asap(fill()), extracted_at=switch.office.now)
     await switch.office.read_all()
     report = (await switch.office.ask("ADA", "Robin", "Alder", "1980-02-14")).report
     assert [one.reported_to for one in report.pharmacies] == [reported_to and today + timedelta(days=reported_to)]

@@ -5,16 +5,15 @@ from pathlib import Path
 import pytest
 
 from messages.errors import BrokerAway
+from messages.import_ import BatchRange, ImportFills
 from tests.helpers.fill_imports import FIRST, LAST, many, row
 from tests.helpers.records import BENZODIAZEPINE, OPIOID
 from tests.helpers.vendor import rows_in, spreadsheet
-from workers.data_import import sent_fills
 
 pytestmark = pytest.mark.long
 
 OTHER_DRUG = {"product_id": BENZODIAZEPINE}
 OTHER_PATIENT = {"patient.last_name": "Cedar"}
-WITH_AND_WITHOUT_TIME = pytest.mark.parametrize("extracted_at", [FIRST, None])
 
 
 def refused_lines(operator):
@@ -46,19 +45,16 @@ async def test_a_second_row_for_another_drug_or_patient_is_refused(operator, dif
     assert await stored_fill(operator) == (OPIOID, "Alder")
 
 
-@WITH_AND_WITHOUT_TIME
-async def test_a_conflict_is_found_across_batches_and_again_in_a_second_run(operator, monkeypatch, extracted_at):
-    monkeypatch.setattr(sent_fills, "BATCH_RANGES_MAX", 2)
+async def test_a_conflict_is_found_across_batches_and_again_in_a_second_run(operator):
     table = [row("A"), *many(70), row("A", **OTHER_DRUG), row("M030", **OTHER_PATIENT)]
     for stored in (71, 0):
-        await operator.imports(table, extracted_at=extracted_at)
+        await operator.imports(table, extracted_at=FIRST)
         assert (operator.told["stored"], refused_lines(operator)) == (stored, [73, 74])
     assert await operator.rows("SELECT count(*) FROM inbox WHERE kind = 'import.fills'") == [(4,)]
     assert await stored_fill(operator) == (OPIOID, "Alder")
 
 
-@WITH_AND_WITHOUT_TIME
-async def test_a_resumed_import_finds_a_conflict_with_the_first_run(operator, monkeypatch, extracted_at):
+async def test_a_resumed_import_finds_a_conflict_with_the_first_run(operator, monkeypatch):
     table = [row("A"), *many(30), row("A", **OTHER_PATIENT)]
     publish = operator.publisher.publish_body
 
@@ -70,32 +66,41 @@ async def test_a_resumed_import_finds_a_conflict_with_the_first_run(operator, mo
     with monkeypatch.context() as patch:
         patch.setattr(operator.publisher, "publish_body", fail_at_second_batch)
         with pytest.raises(BrokerAway):
-            await operator.imports(table, extracted_at=extracted_at)
-    await operator.imports(table, extracted_at=extracted_at)
+            await operator.imports(table, extracted_at=FIRST)
+    await operator.imports(table, extracted_at=FIRST)
     assert refused_lines(operator) == [33]
     assert await stored_fill(operator) == (OPIOID, "Alder")
 
 
 @pytest.mark.parametrize("rows_between", [0, 30])
-@pytest.mark.parametrize("extracted_at", [LAST, None])
-async def test_a_conflict_is_found_if_an_older_extract_had_the_first_row(operator, extracted_at, rows_between):
+async def test_a_conflict_is_found_if_an_older_extract_had_the_first_row(operator, rows_between):
     await operator.imports([row("A")], extracted_at=FIRST)
-    await operator.imports([row("A"), *many(rows_between), row("A", **OTHER_DRUG)], extracted_at=extracted_at)
+    await operator.imports([row("A"), *many(rows_between), row("A", **OTHER_DRUG)], extracted_at=LAST)
     assert refused_lines(operator) == [rows_between + 3]
     assert await stored_fill(operator) == (OPIOID, "Alder")
 
 
-@WITH_AND_WITHOUT_TIME
-async def test_the_file_of_refused_rows_replaces_the_fill_only_as_a_revision(operator, extracted_at):
-    await operator.imports([row("A"), row("A", **OTHER_DRUG)], extracted_at=extracted_at)
+async def test_the_file_of_refused_rows_replaces_the_fill_only_as_a_revision(operator):
+    await operator.imports([row("A"), row("A", **OTHER_DRUG)], extracted_at=FIRST)
     refused_file = Path(operator.told["refused_files"][0])
-    await operator.imports(refused_file, extracted_at=extracted_at)
+    await operator.imports(refused_file, extracted_at=FIRST)
     assert refused_lines(operator) == [2]
 
     (refused_row,) = rows_in(refused_file)
     spreadsheet(refused_file, [refused_row | {"status": "revise"}])
-    await operator.imports(refused_file, extracted_at=extracted_at)
+    await operator.imports(refused_file, extracted_at=FIRST)
     assert await stored_fill(operator) == (BENZODIAZEPINE, "Alder")
+
+
+async def test_the_workers_still_take_batches_without_a_time_as_the_journal_has_them(operator):
+    batch = ImportFills.model_validate_json(ImportFills.sample).model_copy(update={"extracted_at": None})
+    first = (await operator.sends(batch)).result
+    other_patient = {
+        "rows": (batch.rows[0].replace("Example*Pat", "Cedar*Lee"),),
+        "earlier_batches": (BatchRange(first_seq=first["seq"], last_seq=first["seq"]),),
+    }
+    second = (await operator.sends(batch.model_copy(update=other_patient))).result
+    assert (first["stored"], len(second["refused"])) == (1, 1)
 
 
 async def test_a_row_with_other_details_replaces_the_earlier_one_with_a_warning(operator):
@@ -105,10 +110,9 @@ async def test_a_row_with_other_details_replaces_the_earlier_one_with_a_warning(
     assert await stored_fill(operator, "days_supply") == (10,)
 
 
-@pytest.mark.parametrize(("first_time", "second_time"), [(FIRST, LAST), (None, None)])
-async def test_a_later_extract_corrects_a_fill_even_if_it_begins_with_the_same_batch(operator, first_time, second_time):
-    await operator.imports([*many(25), row("A")], extracted_at=first_time)
-    exit_code, _, _ = await operator.imports([*many(25), row("A", **OTHER_PATIENT)], extracted_at=second_time)
+async def test_a_later_extract_corrects_a_fill_even_if_it_begins_with_the_same_batch(operator):
+    await operator.imports([*many(25), row("A")], extracted_at=FIRST)
+    exit_code, _, _ = await operator.imports([*many(25), row("A", **OTHER_PATIENT)], extracted_at=LAST)
     assert (exit_code, key_faults(operator)) == (0, [])
     assert await stored_fill(operator) == (OPIOID, "Cedar")
 

@@ -17,14 +17,13 @@ async def count_versions(operator):
     return len(await operator.rows("SELECT seq FROM dispensation_versions"))
 
 
-@pytest.mark.parametrize("flags", [{}, {"extracted_at": FIRST}], ids=["undated", "same time"])
-async def test_right_file_wrong_file_right_file_ends_right(operator, flags):
+async def test_right_file_wrong_file_right_file_ends_right(operator):
     for table, days in ((RIGHT, {15}), (WRONG, {15, 90}), (RIGHT, {15})):
-        assert await operator.imports(table, **flags) == (0, 0, 0)
+        assert await operator.imports(table) == (0, 0, 0)
         assert set(await operator.active("days_supply")) == days
     assert operator.counts == {"stored": 5, "repeated": 20}
     versions = await count_versions(operator)
-    await operator.imports(RIGHT, **flags)
+    await operator.imports(RIGHT)
     assert (await count_versions(operator), len(await operator.active())) == (versions, 25)
 
 
@@ -45,11 +44,10 @@ async def test_a_later_extract_keeps_its_precedence_and_the_command_says_so(oper
     assert (await operator.active("days_supply")).count(90) == 5
 
 
-@pytest.mark.parametrize("flags", [{}, {"extracted_at": FIRST}], ids=["undated", "same time"])
-async def test_a_repeated_file_undoes_no_later_void(operator, flags):
-    await operator.imports([row("A"), row("B")], **flags)
-    await operator.imports([row("A", status="void")], **flags)
-    await operator.imports([row("A"), row("B")], **flags)
+async def test_a_repeated_file_undoes_no_later_void(operator):
+    await operator.imports([row("A"), row("B")])
+    await operator.imports([row("A", status="void")])
+    await operator.imports([row("A"), row("B")])
     assert (operator.counts, await operator.active()) == ({"repeated": 2, "superseded": 1}, ["B"])
 
 

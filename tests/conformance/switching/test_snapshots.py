@@ -80,8 +80,7 @@ async def test_what_a_pharmacy_sent_and_what_a_newer_extract_has_stays(operator)
     assert await operator.active() == ["KEPT", "NEW", "NEWER", "OWN", "REVISED"]
 
 
-@pytest.mark.parametrize("has_time", [True, False])
-async def test_an_extract_in_several_runs_gets_no_caution(operator, has_time):
+async def test_an_extract_in_several_runs_gets_no_caution(operator):
     parts = [
         [row("A"), row("B", filled_on="2026-05-10")],
         [row("C", filled_on="2026-05-11")],
@@ -90,14 +89,14 @@ async def test_an_extract_in_several_runs_gets_no_caution(operator, has_time):
     parts += [[row("E", filled_on="2026-03-01")], [row("F", filled_on="2026-01-05"), row("G", filled_on="2026-05-20")]]
     for made_at in (FIRST, LAST):
         for part in parts:
-            assert await operator.imports(part, extracted_at=made_at if has_time else None) == (0, 0, 0)
+            assert await operator.imports(part, extracted_at=made_at) == (0, 0, 0)
             assert operator.notes == ""
 
 
-async def test_without_a_time_batches_that_an_older_extract_had_too_are_not_lacking(operator):
+async def test_batches_that_an_older_extract_had_too_are_not_lacking(operator):
     await operator.imports(many(45))
     for _ in range(2):
-        assert await operator.imports(many(43)) == (0, 2, 0)
+        assert await operator.imports(many(43), extracted_at=LAST) == (0, 2, 0)
 
 
 async def test_refused_rows_stop_the_withdrawal_until_they_are_corrected(operator):
@@ -114,7 +113,6 @@ async def test_refused_rows_stop_the_withdrawal_until_they_are_corrected(operato
     packed = corrected.with_suffix(".csv.gz")
     packed.write_bytes(gzip.compress(corrected.read_bytes()))
     assert (await operator.imports(packed, extracted_at=LAST), operator.notes) == ((0, None, 0), "")
-    assert await operator.imports(corrected) == (0, None, 0)
     assert await operator.imports(corrected, **COMPLETE | {"extracted_at": LATER}, confirm_withdrawal=58) == (1, 58, 0)
 
 
@@ -165,7 +163,7 @@ async def test_a_later_complete_import_repairs_a_wrong_mapping(operator, wrong, 
     ]
 
 
-@pytest.mark.parametrize("wrong_at", [LAST, None])
+@pytest.mark.parametrize("wrong_at", [LAST, LATER])
 async def test_a_repair_that_is_not_later_says_so(operator, wrong_at):
     await operator.imports([row("A", quantity="15")], extracted_at=wrong_at)
     assert await operator.imports([row("A")], **COMPLETE) == (0, 0, 0)
@@ -249,14 +247,14 @@ async def test_a_sold_program_keeps_its_fills_under_the_hidden_number(operator, 
     await enter_program(operator, dispenser=DEA, dea=OTHER, facility="none")
     numbers = {"dispenser.dea": number, "dispenser.npi": NPI}
     missing = int("quantity" in change)
-    table = [row("A", **numbers, **change), row("B", **numbers)]
+    table = [row("A", **numbers, **change), row("B", **numbers | {"dispenser.dea": number or OTHER})]
     assert await operator.imports(table, **COMPLETE, confirm_withdrawal=missing) == (0, missing, missing)
     assert await operator.active("prescription_number, dispenser") == [("A", DEA), ("B", number or OTHER)]
 
 
 async def test_another_import_returns_the_fills_that_release_0_14_0_moved_to_the_buyer(operator, monkeypatch):
-    async def leave_rows(_tx, rows, _entries):
-        return rows
+    async def leave_rows(_tx, rows, *_):
+        return rows, ()
 
     await enter_program(operator, facility="treatment_programme", submitters=())
     await operator.imports([by_npi("A")], extracted_at=FIRST)
@@ -296,13 +294,6 @@ async def test_a_pharmacy_wins_under_each_of_its_numbers(operator, reports_as, i
         lambda tx: tx.rows("exports.fills", **start, from_on="2026-01-01", to_on="2026-12-31", most=20)
     )
     assert [line["dispenser"] for line in exported if line["original"]] == [reports_as] * 4
-
-
-async def test_a_file_with_rejected_rows_warns_that_a_later_complete_import_voids_their_fills(operator):
-    await operator.imports([row("A"), row("B")], extracted_at=FIRST)
-    assert "rejected rows" not in operator.notes
-    await operator.imports([row("A"), row("B", product_id="93005801")], extracted_at=LAST)
-    assert "rejected rows before you use --complete-for" in operator.notes
 
 
 async def test_a_differing_row_with_an_earlier_extract_time_counts_as_not_applied(operator):

@@ -172,7 +172,7 @@ async def fills(
         str | None,
         Parameter(
             help="When the files were extracted, such as 2026-01-31T18:00. Default: the time in the ASAP "
-            "header, or the current time if there is none."
+            "header. A table requires this option, or the column extracted_at."
         ),
     ] = None,
     complete_for: CompleteFor = None,

@@ -29,7 +29,8 @@ class State:
     async def imports(self, what, rows, **options):
         """Return stored, repeated, and the reason of each refused line."""
         file = rows if isinstance(rows, Path) else spreadsheet(self.folder / f"{what}.csv", rows)
-        code = await getattr(commands, what)(file, options=Options(why="The switch", json=True, **options))
+        flags = {"extracted_at": "2025-12-01T18:00"} if what == "fills" else {}
+        code = await getattr(commands, what)(file, **flags, options=Options(why="The switch", json=True, **options))
         told = self._printed()
         self.refused = [Path(one) for one in told["refused_files"]]
         reasons = {int(row["refused_line"]): row["refused_reason"] for one in self.refused for row in rows_in(one)}

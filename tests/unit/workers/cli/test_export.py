@@ -118,7 +118,7 @@ async def test_an_export_imports_to_the_same(fresh_postgres_url, tmp_path, monke
     async with office_at(new, monkeypatch) as office:
         for sheet in SHEETS:
             await import_sheet(office, sheet, tmp_path / f"{sheet.name}.csv")
-        for batch in FillReader(ColumnMap(), office.programme.policy).batches(tmp_path / "fills.csv"):
+        for batch in FillReader(ColumnMap(), office.programme.policy, office.now).batches(tmp_path / "fills.csv"):
             assert (await office.send(batch.message)).result["stored"] == 4
         await office.read_all()
         assert await export("reviews", tmp_path / "reviews-again.csv") == first["reviews"]
