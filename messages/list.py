@@ -208,6 +208,8 @@ class RaisedAlert(Shown):
     raised_on: Day
     is_doubtful: bool = False
     has_doubted_fill: bool = False
+    is_higher_dose: bool = False
+    """Whether the daily dose is higher than in an earlier alert about this patient."""
     is_viewed: bool = False
     cursor: str | None = None
     """As in ``DueReview``."""

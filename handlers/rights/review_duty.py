@@ -60,3 +60,10 @@ def select_exempt_numbers(roles: Roles, holders: Iterable[tuple[str, str]]) -> s
 async def find_exempt_numbers(tx: Transaction, roles: Roles, numbers: Collection[str]) -> set[str]:
     """Return those of some DEA numbers and NPIs that have no review duty. A number without an open account keeps the duty."""
     return select_exempt_numbers(roles, await prescriber_numbers.load_holder_roles(tx, numbers))
+
+
+async def find_veterinarians(tx: Transaction, roles: Roles, numbers: Collection[str]) -> set[str]:
+    """Return those of some DEA numbers and NPIs that only veterinarians' accounts have."""
+    holders = await prescriber_numbers.load_holder_roles(tx, numbers)
+    others = {number for number, name in holders if (role := roles.find(name)) is None or role.history != "animals"}
+    return {number for number, _ in holders} - others

@@ -396,3 +396,10 @@ async def test_an_alert_that_began_long_before_it_was_found_is_emailed_once(prac
     for on, tablets in {-170: 60, -139: 60, -108: 60, -77: 90, -46: 90, -15: 90}.items():
         await practice.clinic.fill(p.MORPHINE_ER_60, tablets, 30, on)
     assert await practice.read_emails(1) == {0: 1}
+
+
+async def test_the_alert_after_a_dose_rise_says_so(practice):
+    await practice.register(0)
+    await practice.fill(p.MORPHINE_ER_60, 20, 10, -20)
+    await practice.fill(p.MORPHINE_ER_60, 40, 10, -10)
+    assert [alert.is_higher_dose for alert in await practice.list_alerts()] == [True, False]

@@ -132,6 +132,21 @@ async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
     assert "Lost twice." in browser.text
 
 
+@pytest.mark.parametrize("first_name", ["Maria", "Ursula"])
+async def test_a_clinician_reaches_an_owners_animals_and_sees_whose_each_fill_is(portal, doctor, first_name):
+    """Ursula has no fills of her own."""
+    vet = await portal.person("Veterinarian")
+    born_on = date(1951, 3, 4) if first_name == "Ursula" else BORN_ON
+    for name, days_ago in (("REX", 5), ("TOM", 2)):
+        pet = {"species": "02", "animal_name": name, "date_of_birth": born_on.isoformat()}
+        await fills(portal, vet, first_name, "Quillfeather", [days_ago], patient=pet, product_id=BENZODIAZEPINE)
+    owner = asking(first_name, "Quillfeather") | {"Date of birth": born_on}
+    browser = await searched(portal, doctor, owner)
+    await browser.follow("Search for this owner’s animals")
+    await browser.press("Search", {"This is a current patient": True})
+    assert ("Rex" in browser.text, "Tom" in browser.text, "Oxycodone" in browser.text) == (True, True, False)
+
+
 async def test_an_alert_is_posted_and_withdrawn_and_a_mix_reported(portal, doctor):
     browser = await searched(portal, await portal.person("Pharmacist"))
     await browser.follow("Report a patient mix-up")

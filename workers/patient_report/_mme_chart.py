@@ -3,14 +3,17 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
+from datetime import date
 from typing import Final
 
 from messages.history_report import (
     Assessment,
 )
 from workers.patient_report._daily_doses import MmeStep
-from workers.patient_report.labels import Label, place_labels
+from workers.patient_report.labels import WIDTHS, Label, place_labels
 from workers.patient_report.timeline import (
+    DAY,
     Scale,
 )
 from workers.patient_report.wording import format_number
@@ -29,12 +32,16 @@ def compute_y(mme: float, *, top: float) -> float:
 
 
 def build_labels(
-    steps: Sequence[MmeStep], scale: Scale, peak: Assessment | None, *, top: float, prefix: str
+    steps: Sequence[MmeStep], scale: Scale, peak: Assessment | None, *, top: float, prefix: str, today: date
 ) -> list[Label]:
     """Return the peak's value after ``prefix`` on the first step that reaches it, and a question mark on each unknown step."""
 
     def build_label(step: MmeStep, text: str) -> Label:
-        return Label(text, scale.middle(step.first, step.last), y=compute_y(step.mme, top=top) - _LABEL_GAP).inside()
+        label = Label(text, scale.middle(step.first, step.last), y=compute_y(step.mme, top=top) - _LABEL_GAP).inside()
+        left, right = label.ends(WIDTHS[0])
+        today_line = scale.at(today + DAY)
+        is_crossed = left < today_line / 100 * WIDTHS[0] < right
+        return replace(label, share=today_line, anchor="end").inside() if is_crossed else label
 
     labels = []
     if peak:

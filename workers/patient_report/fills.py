@@ -60,6 +60,15 @@ def group_by_product(fills: Iterable[Fill]) -> list[list[Fill]]:
     return list(products.values())
 
 
+def name_animals(report: HistoryReport) -> dict[int, str]:
+    """Return each fill's animal by the fill's number, if the report is about several animals."""
+    identities = report.patient.identities if report.patient else ()
+    names = {identity.no: identity.animal_name for identity in identities}
+    if len(set(filter(None, names.values()))) <= 1:
+        return {}
+    return {fill.no: readable(names[fill.identity] or "") or "an unnamed animal" for fill in report.fills}
+
+
 def amount(fill: Fill) -> str:
     """Return the quantity with its unit, such as "240 mL". A count of pieces has no unit."""
     return fill.quantity if fill.unit in ("", "each") else f"{fill.quantity}\u00a0{fill.unit}"
@@ -123,7 +132,7 @@ def describe_product_type(fill: Fill) -> str:
     """Return the type of product if its name does not make that obvious. Opioids need none, because they show an MME."""
     if fill.is_device:
         return "" if "diabetes" in fill.drug.casefold() else "diabetes supply"
-    if fill.drug_class == "benzodiazepine":
+    if fill.drug_class == "benzodiazepine" or fill.has_benzodiazepine:
         return "benzodiazepine"
     return "sedative" if fill.is_sedative else ""
 

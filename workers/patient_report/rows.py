@@ -14,6 +14,7 @@ from messages.history_report import (
 from workers.patient_report._daily_doses import DayRange
 from workers.patient_report.fills import (
     is_superseded,
+    name_animals,
     remarks,
 )
 from workers.patient_report.wording import format_number
@@ -27,14 +28,23 @@ class Row:
     prescriber: Prescriber
     pharmacy: Pharmacy
     note: str
+    animal: str = ""
+    """The animal for which it was filled, if the report is about several."""
 
 
 def build_rows(report: HistoryReport, overlaps: Sequence[DayRange]) -> list[Row]:
     """Return a row for each fill. ``overlaps`` are the runs of days with both an opioid and a benzodiazepine."""
     prescribers = {prescriber.no: prescriber for prescriber in report.prescribers}
     pharmacies = {pharmacy.no: pharmacy for pharmacy in report.pharmacies}
+    animals = name_animals(report)
     return [
-        Row(fill, prescribers[fill.prescriber], pharmacies[fill.pharmacy], _build_note(fill, report, overlaps))
+        Row(
+            fill,
+            prescribers[fill.prescriber],
+            pharmacies[fill.pharmacy],
+            _build_note(fill, report, overlaps),
+            animal=animals.get(fill.no, ""),
+        )
         for fill in report.fills
     ]
 

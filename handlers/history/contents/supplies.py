@@ -11,6 +11,7 @@ from datetime import date, datetime
 from typing import Final, NamedTuple
 
 from handlers.outcomes import Refuse
+from handlers.patients.namesakes import middle_words
 from handlers.patients.normalization import read_identity
 from handlers.patients.originals import Original, read_original
 from handlers.patients.persons import load_record_set
@@ -24,6 +25,7 @@ from handlers.reviews.shared_numbers import AttributedRow, separate_prescribers
 from handlers.reviews.supply import Supply
 from handlers.reviews.supply_records import LOOKBACK_DAYS, build_supply, find_report_date, may_count
 from handlers.reviews.treatments import add_days
+from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
 from store.dispensing import drugs, number_holders
 from store.dispensing.drugs import Drug, DrugLookup
@@ -35,6 +37,7 @@ FILLS_MAX: Final = 2000
 """The largest number of fills that a report's period may contain."""
 _ROWS_MAX: Final = 10_000
 """The largest number of records that are read for a report, including those from before its period."""
+_ANIMAL_NAME: Final = "PAT23"
 _NO_DRUG_DATA: Final = DrugLookup({}, {})
 
 RecordAndRow = tuple[PatientRecord, Row]
@@ -275,7 +278,14 @@ def _build_fills(
         ).owned_by(owners[record.key])
         for record, row, submitted_fields in parsed
     ]
-    adjusted_supplies = {supply.key: supply for supply in adjust_for_refills(supplies)}
+    # One animal's fill is no early refill of another's.
+    supplies_by_animal: dict[tuple[str, ...], list[Supply]] = {}
+    for (_, row, submitted_fields), supply in zip(parsed, supplies, strict=True):
+        name = middle_words(submitted_fields(_ANIMAL_NAME)) if row["species"] == ANIMAL else ()
+        supplies_by_animal.setdefault(name, []).append(supply)
+    is_one_patient = sum(map(bool, supplies_by_animal)) <= 1
+    patients = [supplies] if is_one_patient else supplies_by_animal.values()
+    adjusted_supplies = {supply.key: supply for own in patients for supply in adjust_for_refills(own)}
     return [
         Dispensed(record, row, submitted_fields, supply.drugs, adjusted_supplies[supply.key], drug_data)
         for (record, row, submitted_fields), supply in zip(parsed, supplies, strict=True)

@@ -22,7 +22,9 @@ from tests.helpers.sample_reports import (
     fill,
     report,
 )
+from workers.patient_report.labels import WIDTHS
 from workers.patient_report.page import answer_page, report_page, report_summary
+from workers.patient_report.view import build_view
 from workers.patient_report.wording import format_period, readable, with_time_zone
 
 ALL_CLEAR = ("No opioid", "No days", "No more than", "No reported fills are active.")
@@ -148,6 +150,18 @@ def test_fills_of_one_drug_at_once_are_added_up_and_named():
 )
 def test_the_page_shows_how_a_drug_was_dispensed(fields, words):
     assert words in report_page(report(fill(1, 5, **OXYCODONE | fields))).replace("\u00a0", " ")
+
+
+def test_an_opioid_compound_with_a_benzodiazepine_is_not_merely_a_sedative():
+    made = report(fill(1, 5, **OXYCODONE, is_compound=True, is_sedative=True, has_benzodiazepine=True))
+    assert ", benzodiazepine, supply through" in report_summary(made)
+
+
+def test_the_line_of_today_does_not_cross_the_label_of_the_peak():
+    view = build_view(report(fill(1, 10, **OXYCODONE), assessments=assessed(45)))
+    (label,) = view.mme_labels
+    for width in WIDTHS:
+        assert label.ends(width)[1] < view.scale.at(TODAY + timedelta(days=1)) / 100 * width
 
 
 def test_an_animal_is_not_shown_as_its_owner():

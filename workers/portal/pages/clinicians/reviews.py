@@ -38,7 +38,7 @@ from workers.portal.saved_schedule import SKIPPED
 
 _ROW_FIELDS: Final = ("patient_id", "patient.first_name", "patient.last_name", "patient.date_of_birth")
 _RULES: Final = {
-    "prescribers_and_dispensers": "Multiple prescribers and pharmacies",
+    "prescribers_and_dispensers": "Multiple prescribers or pharmacies",
     "opioid_with_benzodiazepine": "Opioid and benzodiazepine overlap",
     "daily_mme": "Daily MME at or above the threshold",
 }

@@ -76,7 +76,10 @@ PERIOD_FIELDS: Final = (
 
 @page("/search", *SEARCH_RIGHTS)
 async def search(context: RequestContext) -> Response:
-    """Answer the form with the report. ``?again=ID`` in the URL fills it in from that earlier request."""
+    """Answer the form with the report. ``?again=ID`` in the URL fills it in from that earlier request.
+
+    With ``?animals``, a clinician gets the form of a veterinarian.
+    """
     supervisors = await load_supervisor_names(context)
     if "delegate" in context.user.rights and not supervisors:
         return render_no_supervisor(context)
@@ -87,18 +90,21 @@ async def search(context: RequestContext) -> Response:
             return context.redirect(f"/admin/copy?again={earlier.request_id}")
         initial |= get_search_values(earlier)
     needs_approval = context.user.history == "investigator"
+    is_for_animals = context.user.history == "treating" and "animals" in context.request.query_params
     form = Form(
         context,
-        *_build_search_fields(context.user.history, supervisors),
+        *_build_search_fields("animals" if is_for_animals else context.user.history, supervisors),
         button="Submit request" if needs_approval else "Search",
         initial=initial,
         errors=SEARCH_REFUSALS,
     )
     period = read_period(context, form, last_day=form.values.get("date_of_death"))
     await _check_case_number(context, form)
-    if answer := await form.send(HistoryRequested, request_id=_derive_request_id(context, form), period=period):
+    animals = {"animal": form.message_fields().get("animal") or {}} if is_for_animals and form.is_valid else {}
+    request_id = _derive_request_id(context, form)
+    if answer := await form.send(HistoryRequested, request_id=request_id, period=period, **animals):
         return show_answer(context, answer)
-    return context.render("history/search.html", "Patient search", form=form)
+    return context.render("history/search.html", "Patient search", form=form, is_for_animals=is_for_animals)
 
 
 async def _check_case_number(context: RequestContext, form: Form) -> None:

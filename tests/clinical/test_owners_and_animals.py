@@ -1,0 +1,32 @@
+"""A report says whose fill it is: the owner's, possibly an animal's, or that of one of several animals (rule 56)."""
+
+import pytest
+
+from messages.history import Animal
+from tests.clinical import products as p
+from tests.helpers.people import PRESCRIBER, open_account
+from workers.patient_report.page import report_page, report_summary
+
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+
+@pytest.mark.parametrize("species", [None, "01"])
+@pytest.mark.parametrize("role", ["Veterinarian", PRESCRIBER])
+async def test_a_veterinarians_prescription_for_a_person_must_be_verified(clinic, role, species):
+    await open_account(clinic.office.store, f"colleague{clinic.no}", role=role, dea=clinic._dea(1))
+    await clinic.fill(p.OXYCODONE_5, 30, 10, -2, prescriber=1, patient={"species": species})
+    assert ("Verify patient" in report_summary(await clinic.report())) == (role == "Veterinarian")
+
+
+async def test_each_fill_names_its_animal(clinic):
+    for name, on in (("REX", -5), ("TOM", -2)):
+        await clinic.fill(p.CLONAZEPAM_1, 30, 30, on, patient={"species": "02", "animal_name": name})
+    await clinic.ask()
+    owner = (clinic.patient[name] for name in ("first_name", "last_name", "date_of_birth"))
+    answer = await clinic.office.ask(await clinic._account(), *owner, animal=Animal())
+    report = answer.report or await clinic.choose(answer, *answer.persons)
+    summary = " ".join(report_summary(report).split())
+    assert summary.startswith("Tom, Rex, 2 animal patients")
+    assert [words for words in ("Also reported as", "overlapping", "early") if words in summary] == []
+    for form in (summary, report_page(report).partition("Prescription history")[2]):
+        assert (" for Tom" in form, " for Rex" in form) == (True, True)
