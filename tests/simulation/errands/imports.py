@@ -43,6 +43,8 @@ async def import_a_closed_pharmacy(office: ErrandOffice) -> None:
     extracted_at = office.now
     for rows, at in ((fills, extracted_at - timedelta(days=1)), (fills[:1], extracted_at)):
         await _import(office, i.ImportFills(rows=rows, version="4.2", separator="*", terminator="~", extracted_at=at))
+    finished = await office.send(i.ImportFillsFinished(extracted_at=extracted_at, run="last", rejected=0))
+    expect_equal("uncorrected rows", finished.result["uncorrected"], 0)
     period = i.FillPeriod(first_on=filled_on, last_on=filled_on)
     voided = await office.send(i.ImportWithdrawal(extracted_at=extracted_at, period=period))
     expect_equal("voided fills", voided.result["withdrawn"], 1)
