@@ -91,7 +91,7 @@ def watched(handler):
     if reply.build_result:
         reply = replace(reply, build_result=wraps(reply.build_result)(build_result))
     checked = replace(handler, handle_all=handle_all, prepare=handler.prepare and wraps(handler.prepare)(prepare))
-    return checked.with_reply(reply)
+    return replace(checked, reply=reply)
 
 
 def check_outcome(kind, outcome):

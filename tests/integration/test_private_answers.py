@@ -53,7 +53,8 @@ async def test_a_private_answer_is_sent_and_stored_nowhere(
     handler = replace(
         registry.registered["ticket.opened"],
         handle_all=registry.one_by_one(open_privately),
-    ).with_reply(registry.ReplyPolicy.private(read_subject))
+        reply=registry.ReplyPolicy.private(read_subject),
+    )
     monkeypatch.setitem(registry.registered, "ticket.opened", handler)
     answers = PrivateAnswers(site.amqp_url)
     async with Publisher(site.amqp_url, app_id="portal") as portal:
@@ -98,7 +99,7 @@ async def test_a_lost_private_answer_is_no_failure_of_the_message(
 
     registry.handlers()
     handler = replace(registry.registered["ticket.opened"], handle_all=registry.one_by_one(open_privately))
-    handler = handler.with_reply(registry.ReplyPolicy.private(read_subject))
+    handler = replace(handler, reply=registry.ReplyPolicy.private(read_subject))
     monkeypatch.setitem(registry.registered, "ticket.opened", handler)
     bench.processor.send_privately = send
     await bench.process(ticket("t1"))
