@@ -6,67 +6,28 @@ A date becomes ``2026-01-31``. A number gets the leading zeros that its format s
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
 from datetime import datetime, time
 from decimal import Decimal
 from functools import lru_cache
 from typing import Final
 
-from openpyxl.styles.numbers import BUILTIN_FORMATS, is_date_format, is_timedelta_format
-from openpyxl.utils.datetime import MAC_EPOCH, WINDOWS_EPOCH, from_excel, from_ISO8601
-
 _EXACT_DIGITS: Final = 15  # Excel replaces further digits with zeros.
 _ESCAPED: Final = re.compile(r"_x(00[01][0-9A-Fa-f]|005F)_")  # ECMA-376 writes a control character so, such as _x000D_.
 _ONLY_ZEROS: Final = re.compile(r"0+(-0+)*")
 _ZIP_CODE_FORMATS: Final = re.compile(r"\[<=99999\]00000;00000-0000")
-_FORMAT_CHARS_MAX: Final = 255  # Excel's own limit
 
 
-class CellTexts:
-    """Reads the cells of one workbook.
-
-    Args:
-        format_ids: the number format of each style.
-        own_formats: the formats that are not built in, by ID.
-        is_1904: whether days count from 1904, as in old versions for the Mac.
-    """
-
-    def __init__(self, format_ids: Sequence[int], own_formats: dict[int, str], *, is_1904: bool) -> None:
-        formats = BUILTIN_FORMATS | {key: code[:_FORMAT_CHARS_MAX] for key, code in own_formats.items()}
-        self._formats = [formats.get(key, "General") for key in format_ids] or ["General"]
-        self._is_duration_by_date_format = {
-            code: is_timedelta_format(code) for code in set(self._formats) if is_date_format(code)
-        }
-        self._epoch = MAC_EPOCH if is_1904 else WINDOWS_EPOCH
-
-    def text_of(self, kind: str, style: str, value: str) -> str:
-        """Return a cell's text. ``kind`` is its XML attribute ``t`` (number, boolean, date or text), and ``style`` is ``s``."""
-        match kind:
-            case "n":
-                return self._format_numeric_cell(float(value), self._formats[int(style)])
-            case "b":
-                return "true" if int(value) else "false"
-            case "d":
-                return _format_datetime(from_ISO8601(value))
-        if "_x" not in value:
-            return value
-        return _ESCAPED.sub(lambda match: chr(int(match[1], 16)), value).replace("\0", "")
-
-    def _format_numeric_cell(self, number: float, number_format: str) -> str:
-        if number_format not in self._is_duration_by_date_format:
-            return _format_number(number, number_format)
-        try:
-            return _format_datetime(
-                from_excel(number, self._epoch, timedelta=self._is_duration_by_date_format[number_format])
-            )
-        except (OverflowError, ValueError):
-            return "#VALUE!"
-
-
-def _format_datetime(value: object) -> str:
-    if not isinstance(value, datetime):
-        return str(value)
-    return value.date().isoformat() if value.time() == time() else value.isoformat(timespec="seconds")
+def format_cell(value: object, number_format: str) -> str:
+    """Return the text of a value that openpyxl has read."""
+    match value:
+        case bool():
+            return "true" if value else "false"
+        case int() | float():
+            return _format_number(value, number_format)
+        case datetime():
+            return value.date().isoformat() if value.time() == time() else value.isoformat(timespec="seconds")
+        case _:
+            return _ESCAPED.sub(lambda match: chr(int(match[1], 16)), str(value)).replace("\0", "")
 
 
 def _format_number(number: float, number_format: str) -> str:

@@ -21,7 +21,6 @@ _READERS = [
 ]  # fmt: skip
 
 with atheris.instrument_imports(include=_READERS):
-    import messages.files.workbook_cells  # noqa: F401 - its reader imports it too late to be instrumented
     from tests.fuzz.targets import TARGETS, Target
 
 GROWN = Path(".cache/fuzz")
