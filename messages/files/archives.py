@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gzip
 import io
 import posixpath
 import re
@@ -11,10 +12,10 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from dataclasses import dataclass
 from pathlib import PurePosixPath
-from typing import IO, Final
+from typing import IO, Final, cast
 
 from messages.errors import Malformed
-from messages.files.gunzip import GZIP_START, GunzipStream
+from messages.files.gunzip import GZIP_START, build_gzip_error
 from messages.files.uploads import is_system_file
 
 _ZIP: Final = b"PK"
@@ -44,7 +45,7 @@ _UNSUPPORTED_WORKBOOKS: Final = {
     "index/document.iwa": "an Apple Numbers file",
 }
 _WORKBOOK_XML: Final = re.compile(r"workbook\d*\.xml$")
-_DAMAGE_ERRORS: Final = (zipfile.BadZipFile, zlib.error, EOFError, NotImplementedError)
+_DAMAGE_ERRORS: Final = (zipfile.BadZipFile, gzip.BadGzipFile, zlib.error, EOFError, NotImplementedError)
 _ENCRYPTED_FLAG: Final = 0x1
 _BLOCK_BYTES: Final = 1024 * 1024
 
@@ -90,12 +91,14 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
                     for entry in _list_entries(archive, limits)
                 ]
             elif signature.startswith(GZIP_START):
-                unpacked = stack.enter_context(io.BufferedReader(GunzipStream(file)))
+                unpacked = cast("IO[bytes]", stack.enter_context(gzip.GzipFile(fileobj=file, mode="rb")))
                 _read_signature(unpacked)  # This raises if the decompressed content has an unsupported format.
                 yield [Member(name="", size=_measure_size(unpacked, limits), stream=unpacked)]
             else:
                 yield [Member(name="", size=size, stream=file)]
     except _DAMAGE_ERRORS:
+        if signature.startswith(GZIP_START):
+            raise build_gzip_error() from None
         raise Malformed("The archive is corrupted or incomplete. Download or copy it again.") from None
 
 
@@ -132,7 +135,7 @@ def unpack_single_file(raw: bytes, limits: ArchiveLimits) -> bytes:
         return members[0].stream.read(members[0].size)
 
 
-def normalize_part_name(name: str) -> str:
+def _normalize_part_name(name: str) -> str:
     """Normalize the path of a file inside a workbook. Case is ignored, and some programs write backslashes."""
     return posixpath.normpath(name.replace("\\", "/")).lstrip("/").lower()
 
@@ -150,7 +153,7 @@ def _read_signature(stream: IO[bytes]) -> bytes:
 
 
 def _is_xlsx(archive: zipfile.ZipFile) -> bool:
-    names = set(map(normalize_part_name, archive.namelist()))
+    names = set(map(_normalize_part_name, archive.namelist()))
     return "xl/workbook.xml" in names or ("_rels/.rels" in names and any(map(_WORKBOOK_XML.search, names)))
 
 
@@ -163,7 +166,7 @@ def _list_entries(archive: zipfile.ZipFile, limits: ArchiveLimits) -> list[zipfi
     if _is_xlsx(archive):
         raise _build_workbook_error("an Excel workbook (.xlsx)")
     for name in archive.namelist():
-        if description := _UNSUPPORTED_WORKBOOKS.get(normalize_part_name(name)):
+        if description := _UNSUPPORTED_WORKBOOKS.get(_normalize_part_name(name)):
             raise _build_workbook_error(description)
     entries = [entry for entry in archive.infolist() if not entry.is_dir() and not _is_hidden(entry.filename)]
     if not entries:

@@ -46,11 +46,11 @@ READ = {
     "empty members": lambda content: EMPTY * 1000 + split(content) + EMPTY,
     "one byte of padding": lambda content: gzip.compress(content) + bytes(1),
     "a tape block of padding": lambda content: split(content) + bytes(10_240),
+    "a member after padding": lambda content: gzip.compress(content) + bytes(8) + EMPTY,
 }
 REFUSED = {
     "only an empty member": lambda _: EMPTY,
     "text after the end": lambda content: gzip.compress(content) + b"\n",
-    "a member after padding": lambda content: gzip.compress(content) + bytes(8) + EMPTY,
     "cut in the trailer": lambda content: split(content)[:-1],
     "cut in the next header": lambda content: gzip.compress(content) + EMPTY[:5],
     "a wrong checksum": with_wrong_checksum,
