@@ -12,8 +12,8 @@ from typing import Final, Literal, NamedTuple
 from handlers.measures.fills import Fill
 from handlers.measures.prescribers import Prescribers
 from handlers.reviews.attribution import read_prescriber
-from messages.errors import Invalid
-from messages.files.text import detect_encoding
+from messages.errors import Invalid, Malformed
+from messages.files.text import WINDOWS_1252, decode_file, detect_encoding
 from store.measures.reading import Account
 
 _KEY_BYTES_MIN: Final = 32
@@ -42,9 +42,10 @@ class StudyKey:
         if len(content) > KEY_FILE_BYTES_MAX:
             raise Invalid(f"The file has more than {KEY_FILE_BYTES_MAX:,} bytes, so it is probably not a key.")
         secret = content
-        with suppress(UnicodeError):
-            words = content.decode(detect_encoding(content[:4])).split()
-            secret = " ".join(words).encode()
+        with suppress(Malformed):
+            text = decode_file(content)
+            if not _is_binary(text, detect_encoding(content)):
+                secret = " ".join(text.split()).encode()
         if len(secret) < _KEY_BYTES_MIN:
             raise Invalid(
                 f"The key must have at least {_KEY_BYTES_MIN} bytes, but has {len(secret)}. "
@@ -110,3 +111,10 @@ class PrescriberCodes:
 
     def _make_code(self, identifier: str) -> str:
         return identifier and self._key.make_code("PR", identifier)
+
+
+def _is_binary(text: str, encoding: str) -> bool:
+    """Return whether a key is random bytes. Most of them pass for Windows-1252, and a few for UTF-16 without a mark."""
+    if encoding == WINDOWS_1252:
+        return not text.isascii()
+    return encoding in ("utf-16-le", "utf-16-be") and not text[:2].isascii()

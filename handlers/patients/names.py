@@ -9,8 +9,6 @@ from typing import Final
 
 from jellyfish import nysiis
 
-from messages.files.text import decode
-
 SUFFIXES: Final = frozenset(
     {"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "junior", "senior", "esq", "md", "phd"}
 )
@@ -32,6 +30,10 @@ _APOSTROPHES: Final = str.maketrans("", "", "'’‘ʼ`´")
 _SOUND_LETTERS: Final = 6
 _GARBLED: Final = re.compile(r"[\x80-\x9f]|[\xc2-\xc5\xc8\xe1][\xa0-\xbf]")
 """What Windows-1252 and UTF-8 look like if they were read as Latin-1."""
+_WINDOWS_1252: Final = {
+    0xDC00 + byte: bytes([byte]).decode("cp1252", "ignore") or chr(byte) for byte in range(128, 256)
+}
+"""The character for each byte that ``surrogateescape`` has set aside."""
 _ELIDED: Final = re.compile(
     rf"""
     (?<![^\s-]) (?P<prefix>[odlnm]) ['’‘ʼ`´]?  # A word of one letter, without a period,
@@ -47,10 +49,13 @@ _ELIDED_BEFORE: Final = {"l": "aeiouyh", "n": "dgjktz", "m": "bp"}
 
 
 def repair_encoding(text: str) -> str:
-    """Return a text as its sender meant it. Release 0.1.0 stored some files as Latin-1, which made Peña into PeÃ±a."""
+    """Return a text as its sender meant it. Release 0.1.0 stored some files as Latin-1, which made Peña into PeÃ±a.
+
+    Stored patient keys depend on the result. ftfy would change them: it leaves Šimek garbled, and repairs other names.
+    """
     if text.isascii() or not _GARBLED.search(text) or max(text) > "\xff":
         return text
-    return decode(text.encode("latin-1"))
+    return text.encode("latin-1").decode(errors="surrogateescape").translate(_WINDOWS_1252)
 
 
 def surname(text: str) -> str:

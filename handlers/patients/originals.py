@@ -16,7 +16,6 @@ from typing import Any, Final
 from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.normalization import BLANKS, normalize_value
 from messages.asap.values import iso_date
-from messages.files.text import UTF_8
 from messages.record_layout import JSON_NAMES
 from messages.values.typed import read_date
 
@@ -78,7 +77,7 @@ def _split_segments(text: str) -> list[list[str]]:
     if ESCAPE in text:
         # Escaped delimiters are hidden before splitting, and then restored in each field.
         escapes = Escapes(separator, terminator)
-        segment_texts = escapes.hide(text.encode(), UTF_8).decode().split(terminator)
+        segment_texts = escapes.hide(text.encode()).decode().split(terminator)
         segments = [[escapes.unescape(field) for field in segment.split(separator)] for segment in segment_texts]
         if _has_required_fields(segments):
             return segments

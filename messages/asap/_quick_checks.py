@@ -39,6 +39,7 @@ from messages.asap.positions import (
     PAT_ID_JURISDICTION,
     PAT_ID_TYPE,
     PAT_LAST_NAME,
+    PAT_MIDDLE_NAME,
     PAT_SPECIES,
     PRE_DEA,
     PRE_DEA_SUFFIX,
@@ -85,9 +86,10 @@ class QuickChecks:
             and (not pat[PAT_ID_JURISDICTION] or (pat[PAT_ID_TYPE] and pat[PAT_ID]))
             # R26: an animal has an animal name, and a person has none.
             and (pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME])
-            # R27: the name is real.
+            # R27: the name is real, and has no accent that could be garbled.
             and pat[PAT_LAST_NAME].upper() not in PLACEHOLDERS
             and pat[PAT_FIRST_NAME].upper() not in PLACEHOLDERS
+            and (pat[PAT_LAST_NAME] + pat[PAT_FIRST_NAME] + pat[PAT_MIDDLE_NAME]).isascii()
         )
 
     def accepts_dispensation(self, pat: Sequence[str], dsp: Sequence[str]) -> bool:
@@ -126,9 +128,10 @@ class QuickChecks:
             # R17, R19: the check digits are right.
             and (not dea or self._is_valid_dea[dea])
             and (not npi or self._is_valid_npi[npi])
-            # R27: the name is real.
+            # R27: the name is real, and has no accent that could be garbled.
             and pre[PRE_LAST_NAME].upper() not in PLACEHOLDERS
             and pre[PRE_FIRST_NAME].upper() not in PLACEHOLDERS
+            and (pre[PRE_LAST_NAME] + pre[PRE_FIRST_NAME]).isascii()
         )
 
     def accepts_additional(self, air: Sequence[str]) -> bool:

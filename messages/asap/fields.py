@@ -26,6 +26,7 @@ from messages.asap.positions import (
     PAT_ID_JURISDICTION,
     PAT_ID_TYPE,
     PAT_LAST_NAME,
+    PAT_MIDDLE_NAME,
     PAT_NAMES,
     PAT_SPECIES,
     PAT_STATE,
@@ -43,6 +44,7 @@ from messages.asap.table import Field, get_segment_fields
 from messages.asap.validation_errors import Finding, describe_value, show_code_or_describe, show_number_or_describe
 from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, is_time
 from messages.values.animal_names import is_animal_name
+from messages.values.garbled_names import is_garbled
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.values.patient_codes import species_code
 
@@ -194,6 +196,7 @@ class FieldChecks:
             # R26 explains an odd species better than R13 and R15 do.
             findings = [finding for finding in findings if finding.field != "PAT20"]
         findings += species_findings
+        findings += _find_garbled_names("PAT", (PAT_LAST_NAME, PAT_FIRST_NAME, PAT_MIDDLE_NAME), pat)
         return (*findings, *_find_placeholder_names("PAT", (PAT_LAST_NAME, PAT_FIRST_NAME), pat))
 
     def prescriber(self, pre: Sequence[str]) -> tuple[Finding, ...]:
@@ -212,6 +215,7 @@ class FieldChecks:
             findings.append(Finding("R17.prescriber", "PRE02", found=describe_value(dea)))
         if npi and not self.npi[npi]:
             findings.append(Finding("R19", "PRE01", found=describe_value(npi)))
+        findings += _find_garbled_names("PRE", (PRE_LAST_NAME, PRE_FIRST_NAME), pre)
         return (*findings, *_find_placeholder_names("PRE", (PRE_LAST_NAME, PRE_FIRST_NAME), pre))
 
     def additional(self, air: Sequence[str]) -> tuple[Finding, ...]:
@@ -245,6 +249,12 @@ def _check_species(code: str, animal_name: str, own_names: Sequence[str]) -> lis
     if not animal_name.strip():
         findings.append(Finding("R26", "PAT23"))
     return findings
+
+
+def _find_garbled_names(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:
+    return [
+        Finding("R27.encoding", f"{segment}{position:02}") for position in positions if is_garbled(fields[position])
+    ]
 
 
 def _find_placeholder_names(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:

@@ -14,7 +14,6 @@ from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.validation_errors import (
     Finding,
 )
-from messages.files.text import UTF_8, WINDOWS_1252, decode, encode
 
 WINDOW_BYTES = 32 * 1024  # about 80 records, small enough for the cache of the processor (measured: 1.7 times faster)
 _SEGMENT_BYTES_MAX = 1024 * 1024  # the rest of a longer one is not read, because its length fails the file (check F15)
@@ -25,18 +24,18 @@ _PADDING = b" \t\n\v\f\r\0\x1a"  # after TT: blanks, and DOS's end of file (Ctrl
 
 @dataclass(frozen=True, slots=True)
 class Frame:
-    """The bytes of a file, with the delimiters and offsets that are needed to split it."""
+    """A file in UTF-8, with the delimiters and offsets that are needed to split it."""
 
     body: bytes
     start: int
-    """The offset of TH, after any byte order mark and whitespace."""
+    """The offset of TH, after any whitespace."""
     tail_at: int
     """The offset just after the last terminator."""
     end: int
     """The offset at which the trailing padding begins."""
     separator: str
     terminator: str
-    encoding: str
+    encoding: str = "utf-8"
 
     def windows(self) -> Iterator[list[str]]:
         """Yield the terminated segments in order and without line breaks, in batches of about ``WINDOW_BYTES``.
@@ -53,13 +52,13 @@ class Frame:
 
     def _iter_window_texts(self) -> Iterator[str]:
         """Yield the text in pieces that end just before a terminator."""
-        terminator_bytes = encode(self.terminator, self.encoding)
+        terminator_bytes = self.terminator.encode()
         offset = self.start
         while offset < self.tail_at:
             end = self.body.rfind(terminator_bytes, offset, min(offset + WINDOW_BYTES, self.tail_at))
             if end < 0:  # This segment is longer than a window.
                 end = self.body.find(terminator_bytes, offset)
-            yield decode(self.body[offset : min(end, offset + _SEGMENT_BYTES_MAX)], self.encoding)
+            yield _decode_slice(self.body[offset : min(end, offset + _SEGMENT_BYTES_MAX)])
             offset = end + len(terminator_bytes)
 
     def _split_segments(self, text: str) -> list[str]:
@@ -73,23 +72,22 @@ class Frame:
     @property
     def first(self) -> str:
         """Return the text of TH, without its terminator."""
-        end = self.body.index(encode(self.terminator, self.encoding), self.start)
-        return decode(self.body[self.start : end], self.encoding)
+        end = self.body.index(self.terminator.encode(), self.start)
+        return self.body[self.start : end].decode()
 
     @property
     def tail(self) -> str:
         """Return the text after the last terminator, without padding. A good file has none."""
         end = min(self.end, self.tail_at + WINDOW_BYTES)
-        return decode(self.body[self.tail_at : end], self.encoding).strip()
+        return _decode_slice(self.body[self.tail_at : end]).strip()
 
 
 def open_frame(body: bytes) -> Frame | Finding:
-    """Return the file's frame, or a finding if it is not ASAP (check F01) or has no usable terminator (check F03)."""
-    start = len(codecs.BOM_UTF8) if body.startswith(codecs.BOM_UTF8) else 0
+    """Return the frame of a file in UTF-8, or a finding if it is not ASAP (check F01) or has no usable terminator (check F03)."""
+    start = 0
     while body[start : start + 1].isspace():
         start += 1
-    encoding = _detect_encoding(body[start : start + _HEAD_BYTES])
-    head = decode(body[start : start + _HEAD_BYTES], encoding)
+    head = _decode_slice(body[start : start + _HEAD_BYTES])
     separator = head[2:3]
     if not head.startswith("TH") or not _is_delimiter(separator):
         return Finding("F01", "TH")
@@ -99,11 +97,11 @@ def open_frame(body: bytes) -> Frame | Finding:
     terminator = _find_terminator(head, separator)
     if terminator is None:
         return Finding("F03", "TH09")
-    terminator_bytes = encode(terminator, encoding)
+    terminator_bytes = terminator.encode()
     if ESCAPE.encode() in body:
         # Replace each escaped delimiter after the header with a placeholder, so that the file can be split on delimiters.
         header_end = body.index(terminator_bytes, start)
-        body = body[:header_end] + Escapes(separator, terminator).hide(body[header_end:], encoding)
+        body = body[:header_end] + Escapes(separator, terminator).hide(body[header_end:])
         content_end = _find_content_end(body)
     return Frame(
         body=body,
@@ -112,7 +110,6 @@ def open_frame(body: bytes) -> Frame | Finding:
         end=content_end,
         separator=separator,
         terminator=terminator,
-        encoding=encoding,
     )
 
 
@@ -152,9 +149,6 @@ def _is_delimiter(character: str) -> bool:
     return bool(character) and not character.isalnum() and character not in " \r\n"
 
 
-def _detect_encoding(head: bytes) -> str:
-    """Return Windows-1252 if a delimiter is not valid UTF-8, so that it cannot combine with the byte before it."""
-    text = head.decode(errors="surrogateescape")
-    separator = text[2:3]
-    terminator = text.split(separator, TH_FIELDS)[-1][:1] if separator else ""
-    return WINDOWS_1252 if any("\udc80" <= delimiter <= "\udcff" for delimiter in (separator, terminator)) else UTF_8
+def _decode_slice(utf8: bytes) -> str:
+    """Return the text of a slice of the file, without a last character that the slice cuts in two."""
+    return codecs.getincrementaldecoder("utf-8")().decode(utf8)

@@ -2,27 +2,18 @@
 
 from __future__ import annotations
 
-import json
 import re
 import tomllib
 from contextlib import suppress
 from itertools import pairwise
 from typing import Any, Final
 
+from pydantic_core import from_json
+
 from messages.errors import Malformed
 from messages.files.archives import is_archive
-from messages.files.text import decode_file
+from messages.files.text import convert_to_utf8, decode_file
 
-_JSON_CAUSES: Final = {
-    "Illegal trailing comma": "remove the comma",
-    "Expecting property name": "a field name in straight double quotes is missing",
-    "Expecting ','": "a comma or a closing bracket is missing",
-    "Expecting ':'": "a colon is missing",
-    "Unterminated string": "the closing quotation mark is missing for the string",
-    "Invalid control": "a string contains a line break or a tab",
-    "Invalid \\": "a backslash must be doubled",
-    "Extra data": "there is extra data after the end of the document",
-}
 _TOML_LOCATION: Final = re.compile(r"\((at line (?P<line>\d+), column (?P<column>\d+)|at end of document)\)$")
 _PASTED_CHARACTERS: Final = tuple("\u00a0“”‘’")
 """Web pages and word processors put these in place of spaces and straight quotation marks."""
@@ -30,11 +21,9 @@ _TOML_HEADING: Final = re.compile(r"^[ \t]*\[[\w.-]+\]", re.MULTILINE)
 
 
 def convert_json_to_utf8(raw: bytes) -> bytes:
-    """Return JSON in UTF-8 without a byte order mark, as parsers need it. Damaged UTF-16 is left for them to refuse."""
-    if raw.isascii() and 0 not in raw[:2]:
-        return raw
+    """Return JSON in UTF-8 without a byte order mark, as parsers need it. Unreadable text is left for them to refuse."""
     try:
-        return decode_file(raw).encode()
+        return convert_to_utf8(raw)
     except Malformed:
         return raw
 
@@ -48,30 +37,12 @@ def _describe_json_error(raw: bytes) -> str:
     if is_archive(raw):
         return "it is a ZIP or gzip file. Extract it, or send gzip data with the content encoding set to gzip"
     try:
-        # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
-        json.loads(decode_file(raw), object_pairs_hook=lambda _: None, parse_int=len, parse_float=len)
+        from_json(convert_to_utf8(raw))
     except Malformed:
-        return "its UTF-16 text is corrupted or truncated"
-    except RecursionError:
-        return "it is nested too deeply"
-    except json.JSONDecodeError as error:
-        cause, offset = _find_json_error_cause(error)
-        line = error.doc.count("\n", 0, offset) + 1
-        column = offset - error.doc.rfind("\n", 0, offset)
-        return f"{cause} at line {line}, column {column}" if error.doc.strip() else "it is empty"
-    # The standard library accepts the body, so it was rejected by pydantic's JSON parser, which is stricter in these ways.
-    return "it is nested too deeply, or contains an invalid number or \\u escape"
-
-
-def _find_json_error_cause(error: json.JSONDecodeError) -> tuple[str, int]:
-    """Return the cause in plain language, and its offset in the document."""
-    before, rest = error.doc[: error.pos].rstrip(), error.doc[error.pos :]
-    if not rest.strip():
-        return "it ends unexpectedly", error.pos
-    if before.endswith(",") and rest.startswith(("]", "}")):
-        return "remove the comma", len(before) - 1
-    causes = (text for start, text in _JSON_CAUSES.items() if error.msg.startswith(start))
-    return next(causes, "a value is missing, or is not enclosed in straight double quotes"), error.pos
+        return "it is not text in UTF-8, UTF-16 or Windows-1252"
+    except ValueError as error:
+        return str(error)  # It has the cause, the line and the column, but no value.
+    return "it is nested too deeply"
 
 
 def parse_toml(raw: bytes) -> dict[str, Any]:

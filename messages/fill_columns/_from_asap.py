@@ -10,7 +10,6 @@ from typing import Final, NamedTuple
 from messages.asap.escapes import Escapes
 from messages.asap.stream import OLD_VERSION, RawRecord
 from messages.asap.values import iso_date
-from messages.files.text import UTF_8
 from messages.fill_columns._columns import (
     AS_IS,
     COLUMNS,
@@ -54,7 +53,7 @@ def _parse_segments(record: RawRecord) -> Iterator[_Segment]:
     separator, terminator = record.transaction.separator, record.transaction.terminator
     escapes = Escapes(separator, terminator)
     # Escaped delimiters are hidden during the splits, so that they stay in their values.
-    for segment in escapes.hide(record.text.encode(), UTF_8).decode().split(terminator):
+    for segment in escapes.hide(record.text.encode()).decode().split(terminator):
         name, *texts = segment.split(separator)
         values = (escapes.unescape(text).strip() for text in texts)
         yield _Segment(name, {f"{name}{position:02}": value for position, value in enumerate(values, start=1)})

@@ -27,7 +27,7 @@ class Body:
 
 
 class _FileError(Malformed, Invalid):
-    """An error in accessing a file. It has both base classes because callers of earlier releases catch either one."""
+    """An error in accessing a file. Callers catch ``Malformed``, and ``Invalid`` has the faults."""
 
 
 @contextmanager

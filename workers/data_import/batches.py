@@ -29,6 +29,7 @@ from messages.import_ import Batch
 from messages.sheets.cells import DateParser, has_day_first
 from messages.sheets.column_map import ColumnMap, parse_column_map
 from messages.sheets.sheet import Column, RowReader, Sheet
+from messages.values.garbled_names import is_garbled
 from workers.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
 from workers.command_support.terminal import print_notice
 
@@ -257,7 +258,7 @@ class SheetReader:
         row, warnings = reader.read_with_warnings(self.column_map.translate_cells(columns, origin.cells))
         if faults := self.check(row):
             raise Invalid("The row is not valid.", faults=tuple(faults))
-        return row, [*warnings, *self.warn(row)]
+        return row, [*warnings, *self.warn(row), *_list_garbled_names(row)]
 
     def _start_batch(self, file: Path, header: Sequence[str]) -> ReadBatch:
         return ReadBatch(file, header, name_of=self.column_map.name_of)
@@ -283,6 +284,15 @@ class SheetReader:
             open_table(stream, [layout], LIMITS) as opened,
         ):
             yield stream, opened
+
+
+def _list_garbled_names(row: BaseModel) -> list[FieldFault]:
+    text = "seems garbled, probably because of the file's text encoding. Save the file as UTF-8"
+    return [
+        FieldFault(field=field, code="not_valid", text=text)
+        for field, value in row
+        if field.endswith(("first_name", "middle_name", "last_name")) and isinstance(value, str) and is_garbled(value)
+    ]
 
 
 def _list_unknown_columns(table: Table) -> list[str]:

@@ -21,8 +21,9 @@ import structlog
 from asyncssh import SFTPAttrs, SFTPFailure, SFTPName, SFTPNoSuchFile, SFTPPermissionDenied
 
 from messages.codec import Limits
-from messages.errors import PmpError, Transient
+from messages.errors import Malformed, PmpError, Transient
 from messages.files.archives import is_archive
+from messages.files.text import decode_file
 from workers.sftp.spool import Owner, Spool, SpoolEntry, Upload
 from workers.sftp.spool_publisher import SpoolPublisher
 
@@ -302,9 +303,9 @@ def _is_allowed_in_name(character: str) -> bool:
 def _decode_name(name: bytes) -> str:
     """Return a file's name. Older Windows clients do not write it in UTF-8."""
     try:
-        return name.decode()
-    except UnicodeDecodeError:
-        return name.decode("cp1252", "replace")
+        return decode_file(name)
+    except Malformed:
+        raise SFTPFailure("A file name must be in UTF-8 or Windows-1252.") from None
 
 
 def _no_such_file_error() -> SFTPNoSuchFile:

@@ -8,7 +8,7 @@ import pytest
 from messages.errors import Invalid, Malformed
 from messages.files.archives import ArchiveLimits, open_members
 from messages.files.tables import Layout, Table
-from messages.files.text import LINE_CHARS_MAX, decode, read_lines
+from messages.files.text import LINE_CHARS_MAX, decode_file, read_lines
 from tests.helpers.archives import zipped
 
 PEOPLE = Layout("a list of people", ("name", "zip_code"), ("town",))
@@ -28,6 +28,7 @@ FORMS = {
     **{repr(mark): CLEAN.replace(",", mark).encode() for mark in (";", "\t", "|", " , ")},
     **{repr(end): CLEAN.replace("\n", end).encode() for end in ("\r\n", "\r", "\n\n", "\n,,\n")},
     "mixed": CLEAN.encode().replace("Š".encode(), b"\x8a"),
+    "mixed with a mark": CLEAN.encode("utf-8-sig").replace("Š".encode(), b"\x8a"),
     "title": f"People, by name\n\n{CLEAN}".encode(),
     "footer without a line break": f"{CLEAN}(2 rows)".encode(),
     "header twice": f"{CLEAN}name,zip_code,town\n".encode(),
@@ -43,8 +44,21 @@ def test_every_usual_form_gives_the_same_cells(form, layout):
     assert [(row.cells, row.is_whole) for row in rows_of(FORMS[form], layout)] == [(cells, True) for cells in CELLS]
 
 
-def test_only_stray_bytes_are_windows_text():
-    assert decode(b"O\x92Neil \x81 " + "Peña".encode()) == "O\u2019Neil \x81 Peña"
+def test_utf8_is_repaired_only_in_a_file_that_mixes_encodings():
+    assert decode_file(b"O\x92Neil " + "Peña MUÑOZ".encode()) == "O\u2019Neil Peña MUÑOZ"
+    assert decode_file("PeÃ±a".encode()) == "PeÃ±a"
+
+
+def test_a_mixed_file_that_cannot_be_read_names_the_cause():
+    with pytest.raises(Malformed, match=r"mix encodings\. Save it as UTF-8"):
+        decode_file(b"Pe\xf1a " + "GARCÍA".encode())
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
+@pytest.mark.parametrize("accented_lines", [1, 200_000])
+def test_accents_are_read_however_late_and_many_they_are(encoding, accented_lines):
+    text = "Smith\n" * 200_000 + "Peña é\n" * accented_lines
+    assert set(read_lines(io.BytesIO(text.encode(encoding)))) == {"Smith\n", "Peña é\n"}
 
 
 def test_rows_have_their_line_and_tell_if_cells_are_shifted():

@@ -336,7 +336,7 @@ def test_a_wrong_map_stops_the_import_before_anything_is_sent(tmp_path, text, to
     (tmp_path / "map.toml").write_text(text)
     file = spreadsheet(tmp_path / "accounts.csv", [account("DOC")])
     with pytest.raises(Malformed, match=told):
-        SheetReader(ACCOUNTS, load_column_map(tmp_path / "map.toml", ACCOUNTS), UTC).check_header(file)
+        SheetReader(ACCOUNTS, load_column_map(tmp_path / "map.toml", ACCOUNTS), UTC).survey(file)
 
 
 @pytest.mark.parametrize(
@@ -345,7 +345,14 @@ def test_a_wrong_map_stops_the_import_before_anything_is_sent(tmp_path, text, to
 def test_any_table_with_the_day_first_needs_a_date_format(tmp_path, sheet, row, column):
     file = spreadsheet(tmp_path / "table.csv", [row | {column: day} for day in ("4-3-2021", "25-3-2021")])
     with pytest.raises(Malformed, match=f"line 3, {column}: has the day before the month"):
-        SheetReader(sheet, ColumnMap(), UTC).check_header(file)
+        SheetReader(sheet, ColumnMap(), UTC).survey(file)
+
+
+def test_a_garbled_name_is_imported_with_a_warning(tmp_path):
+    file = spreadsheet(tmp_path / "accounts.csv", [account("DOC", last_name="Mu¤oz", first_name="José")])
+    (batch,) = SheetReader(ACCOUNTS, ColumnMap(), UTC).batches(file)
+    assert len(batch.message.rows) == 1
+    assert [(warning.field, "encoding" in warning.text) for _, warning in batch.warnings] == [("last_name", True)]
 
 
 @pytest.mark.parametrize("sheet", [ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS], ids=lambda sheet: sheet.name)

@@ -86,3 +86,8 @@ def test_lines_are_sorted_across_runs(monkeypatch, count):
     for start in range(0, count, 100):
         sorter.add(lines[start : start + 100])
     assert list(sorter.merge()) == sorted(lines)
+
+
+@pytest.mark.parametrize("content", [b"\xe9 \n\xf1" * 8, "中文 ".encode("utf-16-le") * 8])
+def test_a_binary_key_that_could_be_decoded_is_used_as_it_is(content):
+    assert StudyKey.parse(content).fingerprint == StudyKey(content).fingerprint
