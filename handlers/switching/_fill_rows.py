@@ -21,7 +21,6 @@ from messages.asap.severities import CheckRules
 from messages.asap.stream import OLD_VERSION
 from messages.asap.validation_errors import ErrorCollector, Finding
 from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record
-from messages.files.text import UTF_8
 from messages.import_ import ImportFills, RefusedRow
 from messages.record_layout import JSON_NAMES
 from messages.values.person_names import placeholder_names
@@ -57,7 +56,7 @@ class RowReader:
         self._errors = errors
         self._today = rules.today.isoformat()
         self._is_old_version = message.version == OLD_VERSION
-        # A frame describes a file. There is none here, so only the delimiters and the encoding matter.
+        # A frame describes a file. There is none here, so only the delimiters matter.
         frame = Frame(
             body=b"",
             start=0,
@@ -65,7 +64,6 @@ class RowReader:
             end=0,
             separator=message.separator,
             terminator=message.terminator,
-            encoding=UTF_8,
         )
         # Rows of the old version, ASAP 4.1, are parsed as 4.2, and ``_convert_from_old_version`` then corrects their meaning.
         self._reader = RecordReader(frame, "4.2" if self._is_old_version else message.version, rules, self._errors)
@@ -86,7 +84,7 @@ class RowReader:
     def _read_row(self, text: str, position: int) -> Record:
         """Parse one row, or raise ``RowRefused``."""
         # Escaped delimiters are replaced by other characters first, so that the split ignores them.
-        masked_text = self._escapes.hide(text.encode(), UTF_8).decode() if ESCAPE in text else text
+        masked_text = self._escapes.hide(text.encode()).decode() if ESCAPE in text else text
         segments = masked_text.split(self._message.terminator)
         # A segment begins with its three-letter name and the separator.
         if [segment[:4] for segment in segments[:3]] != self._required_prefixes or "\0" in text:

@@ -25,15 +25,15 @@ class Escapes:
     separator: str
     terminator: str
 
-    def hide(self, raw: bytes, encoding: str = "utf-8") -> bytes:
+    def hide(self, raw: bytes) -> bytes:
         """Replace each escaped delimiter with its placeholder."""
         if ESCAPE in (self.separator, self.terminator):
             return raw
-        raw = raw.replace((ESCAPE + self.separator).encode(encoding), _SEPARATOR.encode())
+        raw = raw.replace((ESCAPE + self.separator).encode(), _SEPARATOR.encode())
         if self.terminator in "\r\n":
             return raw
         # Values never contain line breaks, so a terminator right before one ends its segment even after a ``^``.
-        escaped = re.escape((ESCAPE + self.terminator).encode(encoding)) + rb"(?![\r\n])"
+        escaped = re.escape((ESCAPE + self.terminator).encode()) + rb"(?![\r\n])"
         return re.sub(escaped, _TERMINATOR.encode(), raw)
 
     def unescape(self, text: str) -> str:

@@ -35,7 +35,6 @@ class Frame:
     """The offset at which the trailing padding begins."""
     separator: str
     terminator: str
-    encoding: str = "utf-8"
 
     def windows(self) -> Iterator[list[str]]:
         """Yield the terminated segments in order and without line breaks, in batches of about ``WINDOW_BYTES``.

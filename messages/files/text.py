@@ -10,7 +10,6 @@ from typing import IO, Final
 
 from messages.errors import Malformed
 
-UTF_8: Final = "utf-8"
 WINDOWS_1252: Final = "cp1252"
 LINE_CHARS_MAX: Final = 1024 * 1024
 """No table has such a line. The limit keeps a file without line ends out of the memory."""

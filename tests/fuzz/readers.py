@@ -65,7 +65,7 @@ def read_fills(body):
     with tempfile.NamedTemporaryFile() as file, suppress(Permanent), redirect_stderr(io.StringIO()):
         file.write(body)
         file.flush()
-        reader.check_header(Path(file.name))
+        reader.survey(Path(file.name))
         for batch in reader.batches(Path(file.name)):
             assert all(reason for _, reason in batch.refused)
             if batch.message is not None:

@@ -48,7 +48,7 @@ class Switch:
             if not members:  # A table has no time of its own.
                 options.setdefault("extracted_at", datetime(2026, 6, 1, tzinfo=UTC))
         reader = FillReader(column_map or ColumnMap(), Policy(), **options)
-        reader.check_header(file)
+        reader.survey(file)
         stored, repeated, refused = 0, 0, []
         for batch in reader.batches(file):
             wrong = list(batch.refused)

@@ -154,23 +154,10 @@ class SheetReader:
     warn: Callable[[Any], Sequence[FieldFault]] = lambda _: ()
     watch_survey: SurveyWatcher = lambda _file, _stream, rows: rows
 
-    def check_header(self, file: Path) -> None:
-        """Check a file's header and dates, and print which of its columns and sheets will not be imported.
-
-        Raises:
-            Malformed: The file cannot be read, lacks a required column, or has day-first dates without a ``date_format``.
-        """
-        with self._open_table(file) as (stream, opened):
-            self._sample_checked_rows(file, stream, opened)
-        if ignored := _list_unknown_columns(opened.table):
-            print_notice(
-                f"{file}: These columns will not be imported: {', '.join(dict.fromkeys(ignored))}. Use --columns to map them."
-            )
-
     def survey(
         self, file: Path, read_rows: Callable[[Table, list[Row]], Iterable[ReadBatch]] | None = None
     ) -> FileSurvey:
-        """Check a file like ``check_header``, and read a sample. The ignored columns are returned instead of printed.
+        """Check a file's header and dates, and return its columns with a sample of its rows.
 
         ``read_rows`` replaces this reader's way to read the sample.
         """

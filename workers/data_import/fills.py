@@ -26,7 +26,7 @@ from messages.import_ import FILL_CHARS_MAX, ImportFills
 from messages.sheets.column_map import ColumnMap
 from workers.command_support.errors import WrongUse
 from workers.command_support.files import open_for_reading, prefix_errors_with_path
-from workers.data_import._asap_fills import AsapFills, check_asap_header, open_asap_files
+from workers.data_import._asap_fills import AsapFills, open_asap_files
 from workers.data_import._fill_rows import FILLS, FillRow
 from workers.data_import._table_fills import NO_TIME, TableFills, parse_extract_time
 from workers.data_import.batches import (
@@ -66,19 +66,6 @@ class FillReader:
     extracted_at: datetime | None = None
     checks_rows: bool = False
     watch_survey: SurveyWatcher = lambda _file, _stream, rows: rows
-
-    def check_header(self, file: Path) -> None:
-        """Check a file's header, and print which of its columns and sheets will not be imported.
-
-        Raises:
-            Malformed: The file cannot be read, lacks a required column, or is an ASAP file that cannot be imported.
-        """
-        with open_for_reading(file) as stream, prefix_errors_with_path(file), open_asap_files(stream) as members:
-            if members:
-                for member in members:
-                    check_asap_header(member)
-                return
-        SheetReader(FILLS, self.column_map, self.policy.zone).check_header(file)
 
     def survey(self, file: Path) -> FileSurvey:
         """Check a file's header, and return its columns with a random sample of its rows.
