@@ -77,13 +77,16 @@ class CredentialChanged(Message):
     """Reports a status change for a license, DEA registration or state controlled substance registration (rule 21).
 
     ``number`` is the license or registration number. If you also send ``account_id``, the number is assigned to that account,
-    unless its current number is under a sanction. If you omit ``number``, the change applies to the number already on the
-    account. ``expires_on`` is the first day on which the credential is no longer valid. The message with the latest ``as_of``
-    takes precedence, regardless of the order of arrival, but ``lapsed`` never replaces a suspension, surrender or revocation.
-    ``as_of`` defaults to the time of receipt. An active credential without ``expires_on`` never expires, and the reply warns if
-    that erases a date.
+    unless it is a former number that has lapsed, or the current one is under a sanction. If you omit ``number``, the change
+    applies to the number already on the account.
 
-    Different boards issue the same license numbers, so a license's status with ``account_id`` applies only to that account.
+    ``expires_on`` is the first day on which the credential is no longer valid. The message with the latest ``as_of``
+    takes precedence, regardless of the order of arrival, but ``lapsed`` never replaces a suspension, surrender or revocation.
+    ``as_of`` defaults to the time of receipt. An active credential needs ``expires_on`` if a date is on file. Send
+    ``9999-12-31`` for one that never expires.
+
+    Different boards issue the same license numbers, so a license's status with ``account_id`` applies only to that account. If
+    several users have the number, a lapse needs ``account_id``, and a sanction without it gives administrators an urgent task.
 
     An additional DEA number on the account becomes the primary number only if it is valid and the primary number has lapsed,
     but is under no sanction. When you report a new DEA number, the previous one is kept as an additional number unless it has
@@ -92,7 +95,9 @@ class CredentialChanged(Message):
 
     builds_on = "account_id"
     rights = allow()
-    refusals = codes("account_unknown", "not_a_dea_number", "number_in_use", "number_unknown", "superseded")
+    refusals = codes(
+        "account_unknown", "field_missing", "not_a_dea_number", "number_in_use", "number_unknown", "superseded"
+    )
     events = publishes("account.reinstated", "account.suspended", "credential.changed")
     returns = AppliedCredential
 

@@ -91,7 +91,7 @@ class AppliedCredential(Result):
     accounts_changed: int
     """How many accounts were suspended or reinstated."""
     warnings: tuple[str, ...] = ()
-    """What the sender should check, such as an expiration date that the message has erased."""
+    """What the sender should check, such as a sanction that the message has not ended."""
 
 
 class AppliedRoster(AppliedCredential):

@@ -1,7 +1,8 @@
 """Decide whom the status of a professional license concerns (rule 21).
 
 A dentist and a pharmacist can both have the license number 012345. So a status that names an account is that person's alone,
-and a status that names only the number is every holder's.
+and a status that names only the number is every holder's. A sanction that names only a number which several people have is
+nobody's, and "Access to verify" lists them all.
 
 The *scope* of a stored status says whose it is: one person's, or else ``SHARED_SCOPE``. An account has the shared status until
 one is reported for its user. For example, the dentist's license is revoked by account ID, and a later message calls 012345
@@ -10,14 +11,16 @@ active. That message may mean the pharmacist, so it reaches the shared status, a
 
 from __future__ import annotations
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
+from itertools import pairwise
 
 from handlers.context import Context
+from handlers.outcomes import Refuse
 from messages.credential import SANCTIONS
 from store.accounts import credentials, license_scopes
 from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import CredentialStatus
-from store.accounts.license_scopes import SHARED_SCOPE, LicenseHolder, build_scope, get_owner_id
+from store.accounts.license_scopes import SHARED_SCOPE, UNASSIGNED_SCOPE, LicenseHolder, build_scope, get_owner_id
 from store.accounts.numbers import PersonDetails
 from store.registration import registrations
 from store.registration.registrations import Registration
@@ -33,6 +36,8 @@ class Reach:
     """Whether a sanction was left out, because the message may be about another person."""
     account_ids: tuple[str, ...] = ()
     """The accounts of the person whom the message names. Those without a status of their own get the first scope's."""
+    assigns_sanction: bool = False
+    """Whether the message says whose sanction it was that an earlier one reported for the number alone."""
 
 
 async def find_reach(context: Context, status: CredentialStatus, account_id: str | None) -> Reach:
@@ -41,14 +46,29 @@ async def find_reach(context: Context, status: CredentialStatus, account_id: str
         return Reach()
     await credentials.lock_all(context.tx, "license", [status.key])  # Messages about one number take turns.
     if account_id is not None:
-        return await find_persons_reach(context, status.key, account_id)
-    return await _find_numbers_reach(context, status)
+        unassigned_status = (await license_scopes.load_statuses(context.tx, status.key)).get(UNASSIGNED_SCOPE)
+        reach = await find_persons_reach(context, status.key, account_id)
+        return replace(reach, assigns_sanction=status.status in SANCTIONS and status.status == unassigned_status)
+    if status.status == "active" or not await _has_several_licensees(context, status.key):
+        return await _find_numbers_reach(context, status)
+    if status.status not in SANCTIONS:
+        text = "Several users have this license number. Send account_id to say whose license has lapsed."
+        raise Refuse("field_missing", text, field="account_id")
+    return Reach((UNASSIGNED_SCOPE,))
+
+
+async def _has_several_licensees(context: Context, key: str) -> bool:
+    """Return whether the open accounts of different people have this number as their license."""
+    holders = await license_scopes.list_holders(context.tx, key)
+    open_ids = [holder.account_id for holder in holders if _is_open(holder)]
+    return not all([await _has_same_name_and_birth_date(context, *pair) for pair in pairwise(open_ids)])
 
 
 async def _find_numbers_reach(context: Context, status: CredentialStatus) -> Reach:
     """Return the reach of a message that names only a number: every status of it, except a sanction that it must not end."""
     holders = await license_scopes.list_holders(context.tx, status.key)
     status_by_scope = await license_scopes.load_statuses(context.tx, status.key)
+    status_by_scope.pop(UNASSIGNED_SCOPE, None)
     scopes = []
     keeps_sanction = False
     for scope, personal_status in status_by_scope.items():

@@ -10,7 +10,7 @@ from datetime import datetime
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import Refuse
 from messages.credential import SANCTIONS, CredentialChanged
-from store.accounts import credentials, main_numbers
+from store.accounts import credentials, known_numbers, main_numbers
 from store.accounts.credentials import UNDATED, CredentialStatus, Kind, StoredStatus
 from store.accounts.main_numbers import MainNumber
 from store.contract import Transaction
@@ -27,6 +27,12 @@ async def is_assignment_outdated(context: AnyContext, account_id: str, status: C
     if main_number is not None and (main_number.confirmed_as_of or UNDATED) > status.as_of:
         return True
     return await _lock_sanction(context.tx, status.kind, main_number) is not None
+
+
+async def is_ended_former_number(context: AnyContext, account_id: str, status: CredentialStatus) -> bool:
+    """Return whether one of the account's other numbers has lapsed. A sanctioned one must still replace the main number."""
+    has_lapsed = status.status not in SANCTIONS and status.lapses_on <= context.today
+    return has_lapsed and await known_numbers.is_noted(context.tx, account_id, status.kind, status.number)
 
 
 async def check_no_later_sanction(context: AnyContext, account_id: str, kind: Kind) -> None:

@@ -21,7 +21,7 @@ from store.accounts.accounts import Account
 from store.accounts.bans import Sanction
 from store.accounts.credentials import UNDATED, Kind
 from store.accounts.known_numbers import KnownNumber
-from store.accounts.license_scopes import build_scope, get_owner_id
+from store.accounts.license_scopes import UNASSIGNED_SCOPE, build_scope, get_owner_id
 
 _BOARD_ACCOUNTS_MIN: Final = 20
 """Once this many accounts have a prefix, their roles show which professions its board licenses."""
@@ -44,6 +44,8 @@ class Ban:
         if self.sanction is None:
             return f"an administrator has {self.decision} {person}’s other account"
         credential = f"{CREDENTIAL_NAMES[self.sanction.kind]} {self.sanction.key}"
+        if self.sanction.scope == UNASSIGNED_SCOPE:
+            return f"{person} is one of several with the {credential}, and one of those was {self.sanction.status}"
         if self.is_certain:
             return f"{person}’s {credential} was {self.sanction.status}"
         return f"{person} has a number with the same digits as the {self.sanction.status} {credential}"
@@ -97,7 +99,7 @@ class BanFinder:
             for sanction in self._sanctions_by_serial.get(_get_serial(number), ()):
                 if sanction.key == number.key:
                     scope, _status = await known_numbers.get_status(tx, account_id, number)
-                    if sanction.scope == scope:
+                    if sanction.scope in (scope, UNASSIGNED_SCOPE):
                         is_certain_by_sanction[sanction] = True
                 elif await self._may_be_misspelled(account, numbers, sanction):
                     is_certain_by_sanction.setdefault(sanction, False)

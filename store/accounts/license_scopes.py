@@ -14,6 +14,8 @@ from store.contract import Transaction
 from store.fields import build_from_row
 
 SHARED_SCOPE: Final = ""
+UNASSIGNED_SCOPE: Final = ":?"
+"""The scope of a sanction that may be any of several people's. No account can have this ID, so the sanction suspends nobody."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -31,6 +31,11 @@ def _find_same_numbers(story: Story, kind: str, number: str) -> set[Credential]:
     return {holder.credentials[kind].value for holder in holders}
 
 
+def _choose_open_end(status: str) -> date | None:
+    """An active credential that never expires must say so."""
+    return date.max if status == "active" else None
+
+
 @step(CredentialChanged, when=_has_credentials, weight=6)
 async def report_credential(story: Story, account: Account) -> None:
     site = story.site
@@ -38,10 +43,17 @@ async def report_credential(story: Story, account: Account) -> None:
     credential = account.credentials[kind].value
     status = story.choose("active", "active", "revoked", "suspended", "lapsed")
     valid_days = story.choose(None, 3, 400) if status == "active" else None
-    expires_on = site.today + valid_days * _DAY if valid_days else None
+    expires_on = site.today + valid_days * _DAY if valid_days else _choose_open_end(status)
     account_id, number = story.choose(
         (None, credential.number), (account.account_id, credential.number), (account.account_id, None)
     )
+    if (
+        account_id is None
+        and status != "active"
+        and kind == "license"
+        and len(_find_same_numbers(story, kind, number)) > 1
+    ):
+        account_id = account.account_id  # The end of a shared license suspends nobody unless it names the account.
     fields = {
         "account_id": account_id,
         "number": number,
@@ -112,10 +124,11 @@ async def report_other_spelling(story: Story, account: Account) -> None:
 
 async def _report_by_number(story: Story, account: Account, kind: str, credential: Credential) -> None:
     status = story.choose("revoked", "suspended", "active", "lapsed")
+    end = _choose_open_end(status)
     await story.send(
         f"The licensing system says that {account}'s {kind} {credential.number} is {status} (without the account).",
-        story.site.write(CredentialChanged, credential=kind, status=status, number=credential.number),
-        {credential: Statement("message", status)},
+        story.site.write(CredentialChanged, credential=kind, status=status, number=credential.number, expires_on=end),
+        {credential: Statement("message", status, end and end - _DAY)},
     )
 
 

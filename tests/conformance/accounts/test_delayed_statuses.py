@@ -1,7 +1,7 @@
 """Rule 21: a credential's status keeps its precedence, however late it is handled. On both databases."""
 
 from dataclasses import replace
-from datetime import timedelta
+from datetime import date, timedelta
 
 import pytest
 
@@ -81,7 +81,7 @@ async def test_statuses_that_arrived_together_keep_their_order(bench):
         (csp("revoked"), csp("lapsed"), True),
         (csp("revoked"), RENEWAL, True),
         (csp("revoked"), csp("active", number="OTHER"), True),
-        (csp("active"), license_list(-1, "lapsed"), False),
+        (csp("active").model_copy(update={"expires_on": date.max}), license_list(-1, "lapsed"), False),
         (RENEWAL, license_list(-1, "lapsed"), False),
         (license_list(None, "active"), license_list(None, "lapsed"), True),
         (license_list(10, "active"), license_list(9, "revoked"), True),

@@ -1,5 +1,7 @@
 """Rule 21: a license list neither undoes a fresh renewal nor hides a sanction. On both databases."""
 
+from datetime import date
+
 import pytest
 
 from messages.approval import ApprovalFollowedUp, DoneTask
@@ -34,7 +36,8 @@ async def test_for_a_week_a_list_may_still_show_the_earlier_term(
     bench, renewed_until, dated, status, expires_on, is_suspended
 ):
     bench.now = evening(0)
-    await bench.send(CredentialChanged(credential="csp", number="KIM", status="active", expires_on=renewed_until))
+    for until in (date.max, renewed_until):  # A renewal can omit its date only if none is on file.
+        await bench.send(CredentialChanged(credential="csp", number="KIM", status="active", expires_on=until))
     await load_list(bench, licenses(["KIM"], dated, status, expires_on), on=dated)
     assert await suspended(bench) == ({"KIM"} if is_suspended else set())
 

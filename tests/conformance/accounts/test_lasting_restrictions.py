@@ -131,16 +131,15 @@ async def test_a_sanction_follows_its_holder_to_a_new_account(bench):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(("revoked_id", "renewed_id"), [("REG-1", "AGAIN"), ("AGAIN", "REG-1"), (None, "REG-1")])
+@pytest.mark.parametrize(("revoked_id", "renewed_id"), [("REG-1", "AGAIN"), ("AGAIN", "REG-1")])
 async def test_a_status_for_either_account_of_one_person_concerns_both(bench, revoked_id, renewed_id):
     await bench.send(DEACTIVATE)
     await bench.open_account("AGAIN", license_number=NUMBER, license_type="Dentist")
     await add_pharmacist(bench)
-    others = set() if revoked_id else {"SAM"}
     await bench.send(license_status("revoked", revoked_id))
-    assert await suspended(bench) == {"AGAIN", *others}
+    assert await suspended(bench) == {"AGAIN"}
     await bench.send(license_status("active", renewed_id))
-    assert await suspended(bench) == others
+    assert await suspended(bench) == set()
 
 
 @pytest.mark.parametrize("occasion", ["job", "renewal", "administrator"])

@@ -136,8 +136,10 @@ async def test_a_partly_read_row_without_a_status_ends_no_sanction(bench, monkey
     assert (result["wrong"], len(result["warnings"]), await suspended(bench)) == (["holders.0.npi"], 1, {"KIM"})
 
 
-async def test_a_message_without_a_date_erases_it_and_warns(bench):
-    assert "warnings" not in (await bench.send(message(1, "active"))).result
-    assert "warnings" not in (await bench.send(message(2, "active", EXPIRES))).result
-    assert len((await bench.send(message(3, "active"))).result["warnings"]) == 1
-    assert await report(bench) == (True, NEVER)
+async def test_a_message_without_a_date_cannot_erase_one(bench):
+    assert await report(bench, message(1, "active"), message(2, "active", RENEWED)) == (True, str(RENEWED))
+    refusal = await bench.send(message(3, "active"))
+    assert (refusal.code, refusal.field, await report(bench)) == ("field_missing", "expires_on", (True, str(RENEWED)))
+    assert (await bench.send(message(1, "active"))).code == "superseded"
+    assert await report(bench, message(3, "active", NEVER)) == (True, NEVER)
+    assert (await bench.send(message(4, "active"))).status == "accepted"

@@ -122,7 +122,7 @@ async def test_administrators_see_a_sanction_that_a_list_ends(bench, ending):
         done = (DoneTask(key=task.task, newest=task.newest),)
         await bench.send(ApprovalFollowedUp(section="ended-sanctions", tasks=done, administrator=ADMINISTRATOR))
     elif ending == "message":
-        await bench.send(message(107, "active"))
+        await bench.send(message(107, "active").model_copy(update={"expires_on": date.max}))
     else:
         bench.now = evening(131)
     assert await listed(bench, ENDED_SANCTIONS) == []

@@ -71,7 +71,7 @@ async def test_two_credentials_that_expire_together_must_both_be_renewed(site):
     await site.do(*(status(kind, "active", expires_on=date(2026, 6, 17)) for kind in NUMBERS))
     await site.next_morning(days=2, job="credential_expiry")
     assert site.to(USER) and not list_promises(site)
-    await site.do(status("csp", "active"))
+    await site.do(status("csp", "active", expires_on=date(2028, 6, 17)))
     assert "Still suspended: renew your DEA registration" in read(site)
     assert list_promises(site) == ["will be reinstated"]
 

@@ -76,7 +76,7 @@ def _step(model: Model, step: str, kind: Kind, today: date) -> Any:
                 model.by_administrator, model.until = False, None
                 model.follow(set(model.ends), today)
             return AccountReinstated(**to)
-    ends = {"lapse": None, "renew": None, "ends_soon": today + timedelta(days=2)}[step]
+    ends = {"lapse": None, "renew": date.max, "ends_soon": today + timedelta(days=2)}[step]
     status: Any = "lapsed" if step == "lapse" else "active"
     model.report(kind, today if step == "lapse" else ends or date.max, today)
     return CredentialChanged(credential=kind, number=NUMBERS[kind], status=status, expires_on=ends)

@@ -67,7 +67,9 @@ async def test_rule_130_accounts_keep_their_state_and_nobody_gets_an_email(state
     assert state.rows("SELECT registration_id, state FROM registration_documents") == [("DOC", "accepted")]
     assert state.rows("SELECT registration_id, trained_on FROM trainings") == [("COP", "2020-05-06")]
     assert await state.imports("licenses", [*revoked, lapsed]) == (0, 2, {})
-    await state.portal.does(CredentialChanged, credential="csp", number="CSP.OLD", status="active")
+    await state.portal.does(
+        CredentialChanged, credential="csp", number="CSP.OLD", status="active", expires_on="9999-12-31"
+    )
     assert await state.imports("licenses", [lapsed, *revoked]) == (0, 2, {})
     assert state.rows("SELECT state FROM accounts WHERE account_id = 'OLD'") == [("active",)]
     for kind, fields in ((AccountLoginAttempted, {"password": "x"}), (AccountLoginSucceeded, {})):
