@@ -15,6 +15,7 @@ from messages.message import (
     LongProse,
     Message,
     Moment,
+    Ncpdp,
     OptionalSealed,
     OrBlank,
     PersonName,
@@ -294,7 +295,7 @@ class AccountCaseClosed(FromAdministrator):
 
 
 class AccountProfileChanged(FromUser):
-    """Updates a user's name, phone number, workplace, job, specialty or employment status (rule 22).
+    """Updates a user's name, phone number, workplace, pharmacy, job, specialty or employment status (rule 22).
 
     Omitted fields are left unchanged. Users who report that they have left their job or role are no longer eligible for access.
     """
@@ -311,6 +312,8 @@ class AccountProfileChanged(FromUser):
     role: Literal["kept", "given_up"] | None = None
     phone: OrBlank[Phone] = None
     specialty: OrBlank[Line] = None
+    ncpdp: OrBlank[Ncpdp] = None
+    """The NCPDP number of the pharmacy where the user now works (rule 115)."""
 
     @model_validator(mode="after")
     def _require_a_change(self) -> AccountProfileChanged:

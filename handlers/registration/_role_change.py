@@ -124,6 +124,7 @@ async def _update_profile(
         "facility": requested_form.employer_name or requested_form.agency_name,
         "phone": requested_form.phone,
         "specialty": requested_form.specialty,
+        "ncpdp": requested_form.ncpdp,
     }
     for field in newer_data.profile_fields:
         del values[field]

@@ -177,6 +177,7 @@ class ListedAccount(Shown):
     shared_numbers: tuple[SharedNumber, ...] | None = None
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None
+    ncpdp: str | None = None
     last_used_on: Day | None = None
     is_limited: bool | None = None
     """Whether the missing training limits the user's access. Absent if no training is missing."""

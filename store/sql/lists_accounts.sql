@@ -64,7 +64,7 @@ ORDER BY a.no DESC LIMIT :most
 
 -- name: standing
 SELECT (SELECT why FROM eligibility_reports WHERE account_id = :account_id AND state = 'open') AS in_question,
-    (SELECT trained_on FROM trainings WHERE registration_id = :account_id) AS trained_on, specialty
+    (SELECT trained_on FROM trainings WHERE registration_id = :account_id) AS trained_on, specialty, ncpdp
 FROM accounts WHERE account_id = :account_id
 
 -- name: causes

@@ -43,3 +43,20 @@ async def test_a_doctor_stays_signed_in_until_an_administrator_suspends_her(site
     await press(hers, "Change your email address")
     await expect(hers.get_by_role("heading", name="Sign in", exact=True)).to_be_visible()
     assert "The password was shared." in (await site.mail(doctor.email, "account.suspended")).text
+
+
+async def test_a_pharmacist_reports_another_store_and_administrators_see_it(site):
+    pharmacist = await site.person("Pharmacist", ncpdp="0700004")
+    page = await site.browser(pharmacist)
+    await page.goto("/account/details")
+    for number, text in (("123", "7-digit NCPDP number"), ("1234563", "Your profile has been updated")):
+        await fill(page, {"Pharmacy’s NCPDP number": number})
+        await press(page, "Save changes")
+        await page.get_by_text(text).first.wait_for()
+        await check(page)
+    page = await site.browser(await site.person(ADMIN))
+    await page.goto("/admin/today")
+    assert "updated their pharmacy’s NCPDP number" in await page.content()
+    await page.goto(f"/admin/accounts/{pharmacist.id}")
+    await page.get_by_text("1234563", exact=True).wait_for()
+    await check(page)

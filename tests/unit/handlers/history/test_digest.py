@@ -169,16 +169,17 @@ async def test_rule_115_a_user_who_treats_few_of_the_patients_is_listed(bench: H
 
 
 @pytest.mark.parametrize(
-    ("role", "numbers", "workplace", "is_listed"),
+    ("role", "numbers", "new_pharmacy", "is_listed"),
     [
-        ("Pharmacist", {"ncpdp": "0700004"}, "Elm Street Pharmacy", True),
-        ("Pharmacist", {"ncpdp": "0700004"}, "Oak Pharmacy", False),
+        ("Pharmacist", {"ncpdp": "0700004"}, None, True),
+        ("Pharmacist", {"ncpdp": "0700004"}, "1234563", False),
+        ("Pharmacist", {"ncpdp": "1234563"}, "0700004", True),
         ("Pharmacist", {"npi": "1234567893"}, None, False),
         (PRESCRIBER, {"npi": "1234567893"}, None, True),
     ],
 )
 async def test_rule_115_only_users_whom_a_fill_can_name_are_checked(
-    bench, monkeypatch, role, numbers, workplace, is_listed
+    bench, monkeypatch, role, numbers, new_pharmacy, is_listed
 ):
     monkeypatch.setattr("handlers.history.auditing.treating._UNTREATED_LOOKS_MIN", 1)
     monkeypatch.setattr("handlers.history.auditing.treating._TIMES_USUAL", 1)
@@ -190,7 +191,7 @@ async def test_rule_115_only_users_whom_a_fill_can_name_are_checked(
             dea="AB1234563", ncpdp="0700004", name="ELM STREET PHARMACY", dispenser_kind="pharmacy", **contact
         )
     )
-    await office.send(AccountProfileChanged(account_id="RX", facility=workplace, job="Staff"))
+    await office.send(AccountProfileChanged(account_id="RX", facility="Oak Pharmacy", ncpdp=new_pharmacy))
     await office.fills("Robin", "Example", "1980-01-31", filled_on=office.now.date() - timedelta(days=200))
     await office.read_all()
     await office.ask("RX", "Robin", "Example", "1980-01-31")

@@ -15,6 +15,9 @@ from workers.portal.routing import page
 from workers.portal.specialties import SPECIALTY
 
 _BACK = ("My account", "/account")
+_NCPDP = Text(
+    "ncpdp", "Pharmacy’s NCPDP number", hint="Update this number if you move to another store.", is_short=True
+)
 
 
 @page("/account", "account")
@@ -42,6 +45,7 @@ async def change_details(context: RequestContext) -> Response:
             is_optional=not profile["phone"],
         ),
         Text("facility", "Workplace", autocomplete="organization", is_optional=not profile["facility"]),
+        *([_NCPDP] if profile["ncpdp"] else ()),
         Text("job", "Job title", autocomplete="organization-title", is_optional=not profile["job"]),
         # ``SPECIALTY`` is the registration form's field for the medical specialty.
         *([replace(SPECIALTY, is_optional=not profile["specialty"])] if is_prescriber else ()),

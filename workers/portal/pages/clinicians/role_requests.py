@@ -102,6 +102,7 @@ def _build_initial_values(
     """Return the approved registration's answers, updated with the account's current values."""
     values = registration.form.model_dump()
     values |= {"phone": account.phone, "employer_name": account.facility, "specialty": account.specialty}
+    values["ncpdp"] = account.ncpdp
     for credential in account.credentials:
         if not credential.is_further:  # Additional DEA numbers are not on the form.
             values[f"{credential.credential}_number"] = credential.number
