@@ -12,7 +12,7 @@ from handlers.program.roles import History, Role
 from handlers.rights.administrators import is_address_listed, is_administrator
 from handlers.rights.patients import find_delegate_access
 from handlers.rights.review_duty import has_review_duty, lacks_needed_npi
-from handlers.rights.users import has_full_access, is_barred, is_vacated
+from handlers.rights.users import has_full_access, is_barred, needs_confirmation
 from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, delegates, factors, sessions, terms
 from store.accounts.accounts import Account
@@ -156,7 +156,7 @@ async def _describe_link_user(context: Context, address: str, seconds_left: int)
     revocation.
     """
     has_account = await accounts.find_by_address(context.tx, address) is not None
-    is_excluded = has_account or await is_barred(context, address) or await is_vacated(context, address)
+    is_excluded = has_account or await is_barred(context, address) or await needs_confirmation(context, address)
     may_report = not is_excluded and await is_submission_contact(context, address)
     return SignedIn(
         holder="link",

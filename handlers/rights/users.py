@@ -23,6 +23,7 @@ from typing import Final
 from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
 from handlers.program.roles import Role
+from messages.message import normalize_address
 from store.accounts import accounts, addresses, credentials, delegates, suspensions
 from store.accounts.accounts import Account
 from store.accounts.addresses import KnownAccount
@@ -223,15 +224,30 @@ async def _had_moved_away_at_confirmation(context: Context, address: str, accoun
     return confirmations.get(account.account_id) == contact_access.MOVED_AWAY
 
 
-async def is_vacated(context: Context, address: str) -> bool:
-    """Return whether a contact's mailbox must wait for a confirmation, because its account has moved to another address.
+async def needs_confirmation(context: Context, address: str) -> bool:
+    """Return whether a contact's mailbox must wait for a confirmation, because its account has moved away or was deactivated.
 
-    Whoever reads the mailbox next could otherwise submit with a one-time link, without a password or MFA.
+    A dismissed user, or whoever reads the mailbox next, could otherwise submit with a one-time link, without a password or MFA.
     """
-    vacancy = await contact_access.get_vacancy(context.tx, address)
-    if vacancy is None or vacancy.moved_at is None:
+    known_accounts = await addresses.list_accounts(context.tx, address)
+    if any(known.is_present for known in known_accounts):
         return False
-    return await accounts.find_by_address(context.tx, address) is None
+    vacancy = await contact_access.get_vacancy(context.tx, address)
+    if vacancy is not None and vacancy.moved_at is not None:
+        return True
+    confirmations = await contact_access.load_confirmations(context.tx, address)
+    for known in known_accounts:
+        account = await accounts.get(context.tx, known.account_id)
+        has_address = account is not None and normalize_address(account.email) == normalize_address(address)
+        if has_address and confirmations.get(known.account_id) != await describe_situation(context, known):
+            return True
+    return False
+
+
+async def describe_situation(context: Context, account: KnownAccount) -> str:
+    """Return a text that changes whenever a contact's confirmation must no longer apply. Its wording is stored."""
+    lost_at = await contact_access.find_last_loss(context.tx, account.account_id)
+    return f"{account.state}, {'barred' if await is_banned(context, account) else 'not barred'}, since {lost_at}"
 
 
 async def is_banned(context: Context, account: KnownAccount) -> bool:
@@ -250,6 +266,9 @@ async def check_contact(context: AnyContext, address: str, field: str) -> None:
         raise Refuse(
             "account_not_active", "The account with this email address is suspended or revoked (rule 20).", field=field
         )
-    if await is_vacated(context, address):
-        text = "This contact's account has moved to another email address. An administrator must confirm the contact (rule 61)."
+    if await needs_confirmation(context, address):
+        text = (
+            "This contact's account was deactivated, or has moved to another email address. "
+            "An administrator must confirm the contact, in the portal or with confirmed_contacts (rule 61)."
+        )
         raise Refuse("account_not_active", text, field=field)

@@ -14,7 +14,7 @@ from datetime import datetime
 from pydantic import JsonValue
 
 from handlers.context import AnyContext, Context
-from handlers.rights.users import is_banned, is_barred
+from handlers.rights.users import describe_situation, is_banned, is_barred
 from messages.lists.dispensers import ContactProblem
 from messages.message import normalize_address
 from store.accounts import accounts, addresses
@@ -29,7 +29,6 @@ class _Holder:
 
     account_id: str
     situation: str
-    """A text that changes whenever a confirmation must no longer apply. It is stored, so its wording must stay."""
     problem: ContactProblem | None
     lost_access_at: datetime | None = None
 
@@ -103,7 +102,7 @@ async def _describe_holder(context: Context, address: str, known: KnownAccount) 
     if normalize_address(account.email) != normalize_address(address):
         return _Holder(known.account_id, contact_access.MOVED_AWAY, "former_holder_barred" if has_ban else None)
     lost_at = await contact_access.find_last_loss(context.tx, known.account_id)
-    situation = f"{known.state}, {'barred' if has_ban else 'not barred'}, since {lost_at}"
+    situation = await describe_situation(context, known)
     if known.state == "deactivated" and has_ban:
         return _Holder(known.account_id, situation, "deactivated_and_barred", lost_at)
     return _Holder(known.account_id, situation, None if known.state == "active" else known.state, lost_at)

@@ -103,7 +103,7 @@ async def test_the_old_mailbox_cannot_submit_until_it_is_confirmed(month):
 @pytest.mark.parametrize(("loss", "can_submit"), [(suspension(), False), (REVOKE, False), (DEACTIVATE, True)])
 async def test_a_confirmation_ends_the_task_but_no_ban_and_covers_no_later_loss(month, loss, can_submit):
     await accept(month, loss)
-    assert (await count_tasks(month), await can_submit_by_link(month)) == (1, can_submit)
+    assert (await count_tasks(month), await can_submit_by_link(month)) == (1, False)
     await accept(month, CONFIRM)
     assert (await count_tasks(month), await can_submit_by_link(month)) == (0, can_submit)
     await month.send_file(16, fill(15), sender="vendor")
@@ -111,7 +111,7 @@ async def test_a_confirmation_ends_the_task_but_no_ban_and_covers_no_later_loss(
     await accept(month, REINSTATE)
     assert await count_tasks(month) == 0
     await accept(month, loss)
-    assert await count_tasks(month) == 1
+    assert (await count_tasks(month), await can_submit_by_link(month)) == (1, False)
 
 
 async def test_a_barred_former_holder_is_a_task_even_if_the_address_became_a_contact_later(month):

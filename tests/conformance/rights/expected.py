@@ -24,9 +24,7 @@ SENDER = {}
 """No person acts. Only rule 61 applies."""
 BY_ADMINISTRATOR = {"administrator": ADMINISTRATORS}
 BY_APPLICANT = {"registration_id": {"applicant"}}
-CONTACTS = (
-    ACTIVE | WITHOUT_ACCOUNT | {"deactivated"}
-)  # rules 20, 61: the register of dispensers decides for which pharmacies
+CONTACTS = ACTIVE | WITHOUT_ACCOUNT  # rules 20, 61: the register of dispensers decides for which pharmacies
 BY_CONTACT = {"contact": CONTACTS}
 
 KINDS = {
