@@ -53,6 +53,7 @@ __all__ = [
     "Npi",
     "Number",
     "Problem",
+    "RemovableDetail",
     "Weekday",
 ]
 
@@ -116,6 +117,10 @@ class AboutDispenser(_RegistryChange):
     dispenser: Number
 
 
+RemovableDetail = Literal["dea", "npi", "ncpdp", "contact_phone"]
+"""The values that an entry can lose."""
+
+
 class _DispenserData(_RegistryChange):
     """The registered data of a dispenser."""
 
@@ -128,30 +133,33 @@ class _DispenserData(_RegistryChange):
     dispenser_kind: Literal["pharmacy", "practitioner", "veterinarian"]
     facility: Literal["institutional", "treatment_programme", "licensed_facility", "none"] | None = None
     keeps_protection: bool | None = None
-    """If true, ``facility`` is stored, but does not end the protection of a possible treatment program (rule 98).
+    """If false, a ``facility`` other than ``treatment_programme`` ends the protection of a treatment program (rule 98).
 
-    If false, a type other than ``treatment_programme`` ends it even if the entry already has that type.
     Nothing is decided while the dispenser shows no sign of being a program.
     """
     contact_email: Email
     further_contacts: Annotated[tuple[Email, ...], Items(FURTHER_CONTACTS_MAX)] | None = None
     contact_phone: OrBlank[Phone] = None
     closed_weekdays: ClosedWeekdays | None = None
+    removed: Annotated[tuple[RemovableDetail, ...], Items(4)] | None = None
+    """The fields whose stored values are removed. Omitting a field keeps its value."""
 
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:
         if not (self.dea or self.npi or self.ncpdp):
             raise ValueError("requires at least one of dea, npi or ncpdp")
+        if any(getattr(self, name) for name in self.removed or ()):
+            raise ValueError("cannot both set and remove a value (removed)")
         return self
 
 
 class DispenserRegistered(_DispenserData):
     """Adds a dispenser to the pharmacy registry, or replaces its existing entry (rules 42 and 61).
 
-    If a dispenser with the same DEA, NPI or NCPDP number exists, all of its data is replaced, except that ``further_contacts``
-    and ``closed_weekdays`` are kept if you omit them. Set ``is_new`` to true to return an error instead. ``facility`` determines
-    which reporting exemptions apply (rule 43). It ends a treatment program's protection only if ``keeps_protection`` is false. If
-    either site is a treatment program, a registration with another entry's NPI and a different DEA number is rejected.
+    If a dispenser with the same DEA, NPI or NCPDP number exists, its data is replaced, but omitted fields keep their values. Set
+    ``is_new`` to true to return an error instead. A registration is rejected if it lacks the DEA number of that dispenser.
+    ``facility`` determines which reporting exemptions apply (rule 43). It ends a treatment program's protection only if
+    ``keeps_protection`` is false.
     Registering a closed dispenser reopens it. The days that it owed at its closing stay missing.
 
     ``submitters`` lists the RabbitMQ users that are authorized to submit records for the dispenser. If the list is empty, only
@@ -161,7 +169,7 @@ class DispenserRegistered(_DispenserData):
     events = publishes("dispenser.registered")
     returns = RegisteredDispenser
 
-    submitters: Annotated[tuple[ShortLine, ...], Items(50)] = ()
+    submitters: Annotated[tuple[ShortLine, ...], Items(50)] | None = None
     is_new: bool = False
 
     @property
@@ -173,19 +181,19 @@ class DispenserRegistered(_DispenserData):
 class DispenserChanged(_DispenserData, AboutDispenser):
     """Updates a dispenser's name, identifiers, contacts or closed weekdays.
 
-    The dispenser's data submitters are not changed. ``further_contacts`` and ``closed_weekdays`` are kept if you omit them. To
+    The dispenser's data submitters are not changed. Omitted fields keep their values, unless they are listed in ``removed``. To
     reopen a closed dispenser or cancel a scheduled closing, set ``reopens`` to true. If the closing, or a closed weekday that you
     remove, was never true, set ``was_mistake`` to true, so that the days that it excused are owed again.
 
     A number that you replace remains a former number of the dispenser, so that its records stay together after a sale (rule 48).
+    A new DEA number also clears ``npi``, ``ncpdp`` and ``facility`` if you omit them, because they may be the seller's.
     If a replaced or former number never belonged to the dispenser, list it in ``wrong_numbers``.
 
     If a contact has lost access or changed address, replace it, or list it in ``confirmed_contacts`` to keep it (rule 61).
 
-    Omitting ``facility`` clears it, but a treatment program's fills stay hidden from law enforcement (rule 98). To decide that
-    it is not a program, set ``facility`` to ``none`` or to a new type. The reply has a ``warning`` if that decision is
-    still open, or if it reveals stored fills. The type that the entry was last given, including ``none``, decides nothing,
-    unless ``keeps_protection`` is false. If it is true, ``facility`` is stored, but ends no protection.
+    A treatment program's fills stay hidden from law enforcement if its facility type changes (rule 98). To decide that
+    it is not a program, set ``facility`` to ``none`` or another type, and ``keeps_protection`` to false. The reply has a
+    ``warning`` if that decision is still open, or if it reveals stored fills.
     """
 
     refusals = codes(

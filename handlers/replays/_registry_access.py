@@ -41,7 +41,7 @@ async def list_entry_access(context: AnyContext) -> list[RemainingAccess]:
     access = await _list_visible_fills(tx, message.name, numbers) if message.facility == PROGRAM else []
     if pharmacy is not None:
         access += _iter_dropped_contacts(message, pharmacy)
-    if pharmacy is not None and isinstance(message, DispenserRegistered):
+    if pharmacy is not None and isinstance(message, DispenserRegistered) and message.submitters is not None:
         kept = {*message.submitters, *await publishers.load_dispenser_publishers(tx, pharmacy.dispenser)}
         access += [describe_submitter(sender, pharmacy) for sender in pharmacy.submitters if sender not in kept]
     return access

@@ -73,20 +73,12 @@ async def replace_numbers(tx: Transaction, dispenser: str, numbers: Collection[s
         await _take(tx, number, dispenser, seq)
     if entry is None:
         return new_numbers
-    facility = _choose_facility_to_remember(entry["facility"], status)
+    # A later decision may be only about a buyer, so the numbers that a possible program gives up stay protected (rule 98).
+    facility = treatment_statuses.PROGRAM if status in treatment_statuses.UNDECIDED else entry["facility"]
     for number in sorted(old_numbers - new_numbers):
         await _give_up(tx, number, dispenser, facility)
     history = await _load_history(tx, dispenser)
     return new_numbers | history.identifying
-
-
-def _choose_facility_to_remember(facility: str, status: treatment_statuses.Status | None) -> str:
-    """Return the facility type that stays with a number that is given up.
-
-    A dispenser counts as a treatment program if the registry has called it one, for example by an exemption. A suspicion that
-    comes only from its records is not enough, because a later decision must be able to overrule that.
-    """
-    return treatment_statuses.PROGRAM if status in treatment_statuses.LISTED else facility
 
 
 async def _inherit_protection(tx: Transaction, number: str, dispenser: str) -> None:

@@ -36,8 +36,6 @@ The others hide nothing:
 - ``lapsed``: The row no longer says anything.
 """
 UNDECIDED: Final = frozenset({"records", "shared", "exemption", "omitted", "imported"})
-LISTED: Final = frozenset({"exemption", "omitted", "imported"})
-"""The reasons that come from the registry, and not from records."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -74,16 +72,6 @@ async def add_claim(tx: Transaction, *, dispenser: str = "", number: str = "", s
     return await tx.run("treatment_statuses.claim", dispenser=dispenser, number=number, status=status) > 0
 
 
-async def has_type_none(tx: Transaction, dispenser: str) -> bool:
-    """Return what ``set_type_none`` has stored."""
-    return await tx.row("treatment_statuses.has_type_none", dispenser=dispenser) is not None
-
-
-async def set_type_none(tx: Transaction, dispenser: str, *, is_none: bool) -> bool:
-    """Store whether an entry's facility type was given as ``none``, and not omitted. Return whether that has changed."""
-    return await tx.run("treatment_statuses.set_type_none", dispenser=dispenser, has_type_none=int(is_none)) > 0
-
-
 async def inherit_claim(tx: Transaction, number: str, dispenser: str) -> None:
     """Pass a number's claim on to the dispenser that registers it. An earlier decision was not about that number."""
     claim = await tx.row("treatment_statuses.of_number", number=number)
@@ -98,6 +86,18 @@ async def add_other_sites(tx: Transaction, sites: Collection[tuple[str, str]]) -
     """Store pairs of a dispenser's key and a number whose records came with that dispenser's NPI or NCPDP number."""
     if sites:
         await tx.insert_all("treatment_statuses.put_other_site", sorted(sites))
+
+
+async def lock_other_sites(tx: Transaction, dispenser: str) -> None:
+    """Wait for the transactions that store records with this dispenser's NPI or NCPDP number, and hold up later ones."""
+    await tx.rows("treatment_statuses.lock_sites", dispenser=dispenser)
+
+
+async def lock_and_check_program(tx: Transaction, dispenser: str) -> bool:
+    """Return whether a dispenser is or may be a program. ``lock_other_sites`` then waits until this transaction has ended."""
+    await tx.rows("treatment_statuses.share_sites", dispenser=dispenser)
+    (entry,) = await tx.rows("number_holders.entry", dispenser=dispenser)
+    return entry["facility"] == PROGRAM or await load_status(tx, dispenser) in UNDECIDED
 
 
 async def load_other_sites(tx: Transaction, dispenser: str) -> list[str]:

@@ -16,12 +16,6 @@ INSERT INTO treatment_statuses (dispenser, number, status) VALUES (:dispenser, :
 ON CONFLICT (dispenser, number) DO UPDATE SET status = excluded.status
 WHERE treatment_statuses.status IN ('lapsed', 'typed', 'overruled')
 
--- name: has_type_none
-SELECT 1 AS is_none FROM dispensers WHERE dispenser = :dispenser AND has_type_none = 1 AND facility = ''
-
--- name: set_type_none
-UPDATE dispensers SET has_type_none = :has_type_none WHERE dispenser = :dispenser AND has_type_none <> :has_type_none
-
 -- name: undecided
 SELECT coalesce(nullif(d.dea, ''), nullif(d.npi, ''), d.ncpdp, s.number) AS number, coalesce(d.name, '') AS name, s.status
 FROM treatment_statuses AS s LEFT JOIN dispensers AS d ON d.dispenser = s.dispenser
@@ -30,6 +24,20 @@ ORDER BY 2, 1
 
 -- name: put_other_site
 INSERT INTO other_sites (dispenser, number) VALUES (:dispenser, :number) ON CONFLICT (dispenser, number) DO NOTHING
+
+-- name: lock_sites sqlite
+-- SQLite has only one writer, so it needs no lock.
+SELECT :dispenser AS is_locked
+
+-- name: lock_sites postgres
+SELECT 1 AS is_locked FROM pg_advisory_xact_lock(hashtextextended(current_schema() || '.sites.' || CAST(:dispenser AS TEXT), 0))
+
+-- name: share_sites sqlite
+SELECT :dispenser AS is_locked
+
+-- name: share_sites postgres
+SELECT 1 AS is_locked
+FROM pg_advisory_xact_lock_shared(hashtextextended(current_schema() || '.sites.' || CAST(:dispenser AS TEXT), 0))
 
 -- name: other_sites
 -- The pharmacies' reported details add the numbers whose records arrived before the NPI was registered.

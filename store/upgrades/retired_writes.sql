@@ -134,5 +134,8 @@ UPDATE open_errors SET corrected_at = :corrected_at WHERE no IN (
       AND (e.dispenser <> '' OR e.sender = json_extract(r.value, '$[0]'))
       AND ((SELECT substr(max(s.created_at), 1, 19) FROM submissions AS s WHERE s.seq = e.seq) > r.value ->> 6) IS NOT TRUE)
 
+-- name: treatment_statuses.set_type_none
+UPDATE dispensers SET has_type_none = :has_type_none WHERE dispenser = :dispenser AND has_type_none <> :has_type_none
+
 -- name: treatments.unmark
 DELETE FROM stale_patients WHERE patient_key = :patient_key AND marks = :marks

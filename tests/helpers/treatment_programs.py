@@ -74,6 +74,10 @@ class Registry(SearchOffice):
         assert isinstance(outcome, Done), outcome
         return str((outcome.result or {}).get("warning", ""))
 
+    async def deny(self, number: str, facility: str = "none", **fields: Any) -> str:
+        """Decide that a dispenser is not a program, and return the reply's warning."""
+        return await self.change(number, facility=facility, keeps_protection=False, **fields)
+
     async def import_entry(self, dea: str, **fields: Any) -> Done | Refuse:
         """Import one row of a registry."""
         return await self.send(ImportDispensers(rows=(ImportedDispenser(**ENTRY, dea=dea, **fields),)))

@@ -9,12 +9,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.registry.treatment_programs import is_protected
 from handlers.outcomes import Refuse
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.dispensing import dispensers, number_holders
 from store.dispensing.dispensers import Dispenser
-from store.dispensing.treatment_statuses import PROGRAM
 
 
 def get_numbers_by_field(message: DispenserRegistered | DispenserChanged) -> Mapping[str, str]:
@@ -29,10 +27,14 @@ async def find_entry_to_replace(context: HandlerContext[DispenserRegistered]) ->
         raise _refuse_taken_number(next(iter(holders)))
     if len({holder.dispenser for holder in holders.values()}) > 1:
         raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
-    if not holders:
-        return await _find_by_former_numbers(context)
-    await _refuse_second_site(context, holders)
-    return next(iter(holders.values()))
+    entry = next(iter(holders.values())) if holders else await _find_by_former_numbers(context)
+    if entry is not None and entry.dea and entry.dea != context.message.dea:
+        text = (
+            "This number belongs to a dispenser whose DEA number is not in the message. To update that dispenser, send its DEA "
+            "number in dea. Register another site without the shared NPI and NCPDP number. After a sale, use dispenser.changed."
+        )
+        raise Refuse("number_taken", text, field=next(iter(holders), "dea") if context.message.dea else "dea")
+    return entry
 
 
 async def _find_number_holders(context: AnyContext) -> Mapping[str, Dispenser]:
@@ -50,20 +52,6 @@ async def _find_by_former_numbers(context: HandlerContext[DispenserRegistered]) 
         return None
     former_holder = await dispensers.get(context.tx, first)
     return former_holder if former_holder and set(others) <= set(former_holder.former_numbers) else None
-
-
-async def _refuse_second_site(context: HandlerContext[DispenserRegistered], holders: Mapping[str, Dispenser]) -> None:
-    """Keep a treatment program's second site from replacing the entry that has their shared NPI or NCPDP number (rule 48)."""
-    message = context.message
-    field, holder = next(iter(holders.items()))
-    if not (holder.dea and message.dea) or holder.dea == message.dea:
-        return
-    if message.facility == PROGRAM or await is_protected(context.tx, [holder.dea]):
-        text = (
-            "This number belongs to a dispenser with another DEA number. Register another site of a treatment program without "
-            "the shared NPI and NCPDP number. After a sale, change the existing entry with dispenser.changed."
-        )
-        raise Refuse("number_taken", text, field=field)
 
 
 async def choose_key(context: HandlerContext[DispenserRegistered]) -> str:

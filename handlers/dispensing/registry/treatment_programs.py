@@ -4,14 +4,15 @@
 cannot be taken back, so any *sign* of a program begins the protection, and only a decision ends it.
 
 For example, a pharmacy reports methadone for opioid dependence. That sign gives it the status ``records``, so it is *undecided*:
-its records are protected, and administrators have a task. One of them then changes its facility type. If the type is a treatment
-program, the protection stays. Any other type, or "none", gives it the status ``denied``, and ends the protection.
+its records are protected, and administrators have a task. If one of them makes its facility type a treatment program, the
+protection stays. Another type with ``keeps_protection`` set to false gives it the status ``denied``, and ends the protection.
 ``treatment_statuses.Status`` lists all statuses.
 """
 
 from __future__ import annotations
 
 from collections.abc import Collection, Iterable, Sequence
+from dataclasses import replace
 from typing import NamedTuple
 
 from handlers.dispensing.checks.exemptions import DEPENDENCY_TREATMENT
@@ -23,6 +24,8 @@ from store.dispensing import dispensers, number_holders, pharmacy_numbers, progr
 from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED, Status
+
+_Run = tuple[PharmacyRegistration, Sequence[Content]]
 
 
 class _Sign(NamedTuple):
@@ -73,14 +76,14 @@ async def protect_imported_program(tx: Transaction, dispenser: Dispenser) -> boo
     return status not in UNDECIDED
 
 
-async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistration, Sequence[Content]]]) -> None:
+async def protect_records(tx: Transaction, runs: Iterable[_Run]) -> None:
     """Protect the senders of these records, and the unregistered numbers in them, if they are a program's.
 
     Another entry's NPI or NCPDP number in the records is remembered, because that entry may turn out to be a program.
     """
     signs: set[_Sign] = set()
     other_sites: set[tuple[str, str]] = set()
-    for pharmacy, contents in runs:
+    for pharmacy, contents in await _recheck_shared_numbers(tx, list(runs)):
         signs.update(_list_signs(pharmacy, contents))
         await _check_former_numbers(tx, pharmacy, contents)
         await _follow_unregistered_numbers(tx, pharmacy, contents)
@@ -90,6 +93,21 @@ async def protect_records(tx: Transaction, runs: Iterable[tuple[PharmacyRegistra
     await treatment_statuses.add_other_sites(tx, other_sites)
     for sign in sorted(signs):
         await _store_sign(tx, sign)
+
+
+async def _recheck_shared_numbers(tx: Transaction, runs: Sequence[_Run]) -> Sequence[_Run]:
+    """Give a sign to each pharmacy that has the NPI or NCPDP number of an entry which has become a program since its check."""
+    shared_keys = {key for pharmacy, _ in runs if pharmacy.sign is None for key in pharmacy.other_entries}
+    programs = {key for key in sorted(shared_keys) if await treatment_statuses.lock_and_check_program(tx, key)}
+    if not programs:
+        return runs
+    statuses = await treatment_statuses.load_statuses(tx, {site.known.dispenser for site, _ in runs if site.known})
+    rechecked: list[_Run] = []
+    for pharmacy, contents in runs:
+        is_denied = pharmacy.known is not None and statuses.get(pharmacy.known.dispenser) == "denied"
+        has_new_sign = pharmacy.sign is None and not is_denied and not programs.isdisjoint(pharmacy.other_entries)
+        rechecked.append((replace(pharmacy, sign="shared") if has_new_sign else pharmacy, contents))
+    return rechecked
 
 
 def _list_signs(pharmacy: PharmacyRegistration, contents: Sequence[Content]) -> list[_Sign]:
@@ -178,6 +196,7 @@ async def _store_sign(tx: Transaction, sign: _Sign) -> None:
 
 async def _protect_other_sites(tx: Transaction, program: str) -> None:
     """Protect the stored fills that came with a protected dispenser's NPI or NCPDP number, as if they arrived now."""
+    await treatment_statuses.lock_other_sites(tx, program)
     for number in await treatment_statuses.load_other_sites(tx, program):
         site = await dispensers.get(tx, number)
         if site is None:
@@ -197,25 +216,12 @@ async def apply_decision(
 
     ``hidden_before`` has those of the dispenser's old and new numbers that were protected before the message.
     """
-    # An entry stores the type "none" like an omitted one, so a change between those two is tracked apart from it.
-    has_none_changed = await treatment_statuses.set_type_none(tx, after.dispenser, is_none=message.facility == "none")
     if after.facility == PROGRAM:
         return
-    has_new_type = before is not None and (after.facility != before.facility or has_none_changed)
-    if _denies_program(message, has_new_type=has_new_type):
+    if message.facility is not None and message.keeps_protection is False:
         await _apply_denial(tx, before, after, hidden_before)
     elif before is not None and before.facility == PROGRAM:  # It has lost that type without a decision.
         await treatment_statuses.set_status(tx, after.dispenser, "omitted")
-
-
-def _denies_program(message: DispenserRegistered | DispenserChanged, *, has_new_type: bool) -> bool:
-    """Return whether a message, whose facility type is not a program, is meant to say that the dispenser is none."""
-    if message.facility is None:
-        return False
-    if message.keeps_protection is not None:
-        return not message.keeps_protection
-    # Scripts register their whole list again and again, and clients resend the whole entry to change any value.
-    return isinstance(message, DispenserChanged) and has_new_type
 
 
 async def _apply_denial(

@@ -81,10 +81,10 @@ async def test_the_same_contacts_in_another_form_notify_nobody(bench):
     assert await load_history(bench) == []
 
 
-async def test_a_registration_under_a_former_number_notifies_the_contacts_that_it_replaces(bench):
+async def test_a_registration_under_a_former_number_does_not_undo_a_sale(bench):
     await edit(bench, dea=OTHER_DEA)
-    await register(bench, contact_email=NEW)
-    assert notified(bench) == [(FIRST, "removed"), (SECOND, "kept")]
+    assert (await register(bench, contact_email=NEW)).code == "number_taken"
+    assert notified(bench) == []
 
 
 async def test_an_import_notifies_a_shared_contact_about_each_pharmacy(bench):

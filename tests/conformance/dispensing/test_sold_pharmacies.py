@@ -286,6 +286,7 @@ async def test_the_upgrade_restores_the_numbers_of_earlier_sales(sale, is_taken)
 
 
 async def test_events_and_replies_name_a_sold_pharmacy_by_the_same_number(sale):
+    await sale.renumber(NEW)
     result = (await register(sale, dea=NEW)).result
     await sale.send(DispenserClosed(dispenser=NEW, closed_on=june(20)))
     query = "SELECT facts FROM outbox WHERE name IN ('dispenser.registered', 'dispenser.closed') ORDER BY no"

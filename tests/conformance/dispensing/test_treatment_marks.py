@@ -102,7 +102,7 @@ async def test_marking_a_program_and_taking_it_back_reach_the_stored_fills(regis
     assert await observe(registry) == COUNTED
     await (registry.change if way == "message" else registry.import_entry)(CLINIC, facility=PROGRAM)
     assert await observe(registry) == TREATMENT
-    await registry.change(CLINIC, facility="none")
+    await registry.deny(CLINIC)
     assert await observe(registry) == COUNTED
 
 
@@ -133,7 +133,7 @@ async def test_taking_back_alerts_once_about_the_present_and_not_about_the_past(
     await registry.settle()
     if is_before_upgrade:
         await change(registry.store, "UPDATE projections SET passed_seq = 1000 WHERE name = 'earlier_alerts'")
-    await registry.change(CLINIC, facility="none")
+    await registry.deny(CLINIC)
     assert await list_due_alerts(registry) == [DOSE]
     assert [await registry.count_alert_emails(), await registry.count_alert_emails()] == [1, 0]
     assert await rows(registry.store, "SELECT marks FROM dispensations WHERE quantity = '81'") == [("",)]
@@ -239,7 +239,7 @@ async def test_the_upgrade_treats_a_program_whose_type_was_dropped(registry):
     await change(registry.store, f"INSERT INTO treatment_statuses VALUES ('{CLINIC}', '', 'omitted')")
     await registry.upgrade()
     assert (await observe(registry), await registry.tasks()) == (TREATMENT, {CLINIC})
-    await registry.change(CLINIC, facility="none")
+    await registry.deny(CLINIC)
     assert await observe(registry) == COUNTED
 
 

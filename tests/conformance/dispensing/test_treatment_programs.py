@@ -86,7 +86,7 @@ async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry,
     await registry.exempt(CLINIC)
     await registry.fill(CLINIC, 1, **CLAIM)
     assert await list_labeled(registry) == {1}
-    assert REVEALED in await registry.change(CLINIC, facility=decision)
+    assert REVEALED in await registry.deny(CLINIC, decision)
     assert await registry.change(CLINIC) == ""
     await registry.fill(CLINIC, 2, **CLAIM)
     assert (await registry.disclosed(), await registry.tasks(), await list_labeled(registry)) == ({1, 2}, set(), set())
@@ -99,13 +99,15 @@ async def test_a_decision_reveals_the_fills_and_overrules_later_claims(registry,
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("fields", [{}, {"facility": "institutional", "keeps_protection": True}])
+@pytest.mark.parametrize(
+    "fields", [{"facility": "institutional"}, {"facility": "institutional", "keeps_protection": True}]
+)
 async def test_a_message_without_a_decision_changes_the_facility_and_reveals_nothing(registry, fields):
     await registry.change(CLINIC, facility=PROGRAM)
     await registry.fill(CLINIC, 1)
     assert STAYS_HIDDEN in await registry.change(CLINIC, **fields)
     assert STAYS_HIDDEN in (await registry.register(CLINIC, **fields)).result["warning"]
-    assert await rows(registry.store, "SELECT facility FROM dispensers") == [(fields.get("facility", ""),)]
+    assert await rows(registry.store, "SELECT facility FROM dispensers") == [("institutional",)]
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
     assert await registry.change(CLINIC, facility=PROGRAM) == ""
     assert (await registry.disclosed(), await registry.tasks()) == (set(), set())
@@ -138,7 +140,7 @@ async def test_a_saved_report_follows_the_protection(registry):
     )
     await registry.fill(CLINIC, 2, **CLAIM)
     assert (await registry.send(reopening)).code == "treatment_program"
-    await registry.change(CLINIC, facility="none")
+    await registry.deny(CLINIC)
     assert isinstance(await registry.send(reopening), Done)
 
 
@@ -157,21 +159,25 @@ async def test_a_saved_report_on_an_unregistered_site_follows_the_protection(reg
 async def test_a_decision_about_the_buyer_reveals_nothing_of_the_seller(registry, facility):
     await registry.change(CLINIC, facility=facility)
     await registry.fill(CLINIC, 1, **CLAIM)
-    assert await registry.change(CLINIC, dea=NEW, facility="none") == ""
+    assert await registry.deny(CLINIC, dea=NEW) == ""
     await registry.fill(NEW, 2)
     assert (await registry.disclosed(), await registry.tasks()) == ({2}, set())
 
     assert STAYS_HIDDEN in await registry.change(NEW, dea=CLINIC)  # The number is taken back.
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
-    assert REVEALED in await registry.change(CLINIC, facility="none")
+    assert REVEALED in await registry.deny(CLINIC)
     assert await registry.disclosed() == {1, 2}
 
 
-async def test_a_pharmacy_cannot_hide_its_fills_for_good_by_a_claim_before_a_sale(registry):
+async def test_a_false_claim_before_a_sale_ends_with_a_decision_under_the_former_number(registry):
     await registry.fill(CLINIC, 1, **CLAIM)
     await registry.change(CLINIC, dea=NEW)
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
-    await registry.change(NEW, facility="none")
+    await registry.deny(NEW)
+    assert await registry.disclosed() == set()
+    await registry.change(NEW, dea=CLINIC)
+    await registry.deny(CLINIC)
+    await registry.change(CLINIC, dea=NEW)
     assert await registry.disclosed() == {1}
 
 
@@ -187,7 +193,7 @@ async def test_the_claim_of_an_unregistered_number_passes_to_its_entry(registry)
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
     await registry.import_entry(NEW)
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {NEW})
-    await registry.change(NEW, facility="none")
+    await registry.deny(NEW)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
@@ -285,7 +291,7 @@ async def test_a_registered_site_with_a_program_s_npi_is_hidden_until_a_decision
     await registry.register(NEW)
     await registry.fill(NEW, 1, way, npi=NPI)
     assert (await registry.disclosed(), await registry.study(), await registry.tasks()) == (set(), [], {NEW})
-    assert REVEALED in await registry.change(NEW, facility="none")
+    assert REVEALED in await registry.deny(NEW)
     await registry.fill(NEW, 2, way, npi=NPI)
     await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
     assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
@@ -359,20 +365,17 @@ async def test_a_registration_decides_only_if_it_says_so(registry, facility):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize(
-    "decision",
-    [{"facility": "none"}, {"facility": "licensed_facility"}, {"facility": "institutional", "keeps_protection": False}],
-)
-async def test_an_unchanged_type_decides_nothing(registry, decision):
+@pytest.mark.parametrize("facility", ["none", "licensed_facility", "institutional"])
+async def test_a_type_alone_decides_nothing(registry, facility):
     await registry.change(CLINIC, facility="institutional")
     await registry.fill(CLINIC, 1)
     await registry.exempt(CLINIC)
-    warning = await registry.change(CLINIC, facility="institutional", contact_phone="860-555-0102")
+    warning = await registry.change(CLINIC, facility=facility, contact_phone="860-555-0102")
     assert STAYS_HIDDEN in warning
     assert "keeps_protection" in warning
     assert (await registry.register(CLINIC, facility="institutional")).result["warning"] == warning
     assert (await registry.disclosed(), await registry.tasks()) == (set(), {CLINIC})
-    assert REVEALED in await registry.change(CLINIC, **decision)
+    assert REVEALED in await registry.deny(CLINIC, facility)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
@@ -399,8 +402,8 @@ async def test_none_ends_the_protection_of_a_marked_program(registry, is_dropped
     await registry.change(CLINIC, facility=PROGRAM)
     await registry.fill(CLINIC, 1)
     if is_dropped_first:
-        await registry.change(CLINIC)
-    assert REVEALED in await registry.change(CLINIC, facility="none")
+        await registry.change(CLINIC, facility="none")
+    assert REVEALED in await registry.deny(CLINIC)
     assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
 
 
@@ -451,7 +454,7 @@ async def test_an_imported_program_is_protected_although_an_edited_type_stays(re
 async def test_a_report_on_the_buyer_of_a_program_has_only_the_buyer_s_fills(registry):
     await registry.change(CLINIC, npi=NPI, facility=PROGRAM)
     await registry.fill(CLINIC, 1, npi=NPI)
-    await registry.change(CLINIC, dea=NEW, npi=NPI, facility="none")
+    await registry.deny(CLINIC, dea=NEW, npi=NPI)
     await registry.fill(NEW, 2, npi=NPI)
     for number in (NEW, NPI):
         answer = await registry.investigate(pharmacy=number)
@@ -462,7 +465,7 @@ async def test_a_report_on_the_buyer_of_a_program_has_only_the_buyer_s_fills(reg
 
 async def test_a_pharmacy_s_new_number_is_still_a_sale(registry):
     assert faults((await registry.fill(NEW, 1, npi=NPI)).result) == [("R21", "warning", None)]
-    assert (await registry.register(NEW, npi=NPI)).result == {"dispenser": NEW}
+    assert await registry.change(CLINIC, dea=NEW, npi=NPI) == ""
     assert await registry.disclosed() == {1}
 
 

@@ -38,15 +38,11 @@ class DispenserModel:
     is_denied: bool = False
     is_edited: bool = False
     """Whether a message has changed its facility type."""
-    has_type_none: bool = False
     has_claimed: bool = False
     is_exempt: bool = False
     fills: set[int] = field(default_factory=set)
     other_sites: set[str] = field(default_factory=set)
     """The unregistered numbers under which fills with its NPI were accepted."""
-
-    def is_decided_by(self, facility):
-        return facility not in (None, PROGRAM, self.facility or ("none" if self.has_type_none else None))
 
 
 class Story:
@@ -113,15 +109,18 @@ class Story:
         if site.is_exempt or fields["DSP24"] == "02" or way == "import":
             self.claimed_fills.add(quantity)
 
+    def choose_decision(self, facility):
+        """Return whether the message says that the dispenser is not a program, and its fields."""
+        is_answer = facility not in (None, PROGRAM) and self.random.random() < 0.7
+        return is_answer, {"facility": facility, "keeps_protection": False if is_answer else None}
+
     async def send_facility(self, site, facility):
+        is_answer, fields = self.choose_decision(facility)
         if self.random.random() < 0.5:
-            await self.registry.change(site.dea, npi=site.npi, facility=facility)
-            self.note_facility(site, facility, is_answer=site.is_decided_by(facility))
-            return
-        is_answer = facility not in (None, PROGRAM) and self.random.random() < 0.5
-        fields = {"facility": facility, "keeps_protection": False if is_answer else None}
-        assert isinstance(await self.registry.register(site.dea, npi=site.npi, **fields), Done)
-        self.note_facility(site, facility, is_answer=is_answer)
+            await self.registry.change(site.dea, npi=site.npi, **fields)
+        else:
+            assert isinstance(await self.registry.register(site.dea, npi=site.npi, **fields), Done)
+        self.note_facility(site, facility or site.facility, is_answer=is_answer)
 
     def note_facility(self, site, facility, *, is_answer):
         if facility == PROGRAM:
@@ -132,7 +131,6 @@ class Story:
         stored = None if facility == "none" else facility
         site.is_edited |= stored != site.facility
         site.facility = stored
-        site.has_type_none = facility == "none"
 
     async def mark_as_program(self, site):
         await self.send_facility(site, PROGRAM)
@@ -172,13 +170,14 @@ class Story:
 
     async def sell(self, site):
         facility = self.random.choice((site.facility, None, "none"))
-        if site.sign and site.is_decided_by(facility):
+        is_answer, fields = self.choose_decision(facility)
+        if site.sign and is_answer:
             self.of_sold_programs |= site.fills
-        elif site.sign == "registry":
+        elif site.sign:
             self.of_sold_programs |= {quantity for quantity in site.fills if self.numbers[quantity] == site.dea}
         seller, site.dea = site.dea, next(self.deas)
-        await self.registry.change(seller, dea=site.dea, npi=site.npi, facility=facility)
-        self.note_facility(site, facility, is_answer=site.is_decided_by(facility))
+        await self.registry.change(seller, dea=site.dea, npi=site.npi, **fields)
+        self.note_facility(site, facility, is_answer=is_answer)
 
     async def report_from_second_site(self, site):
         number, quantity = next(self.deas), len(self.patients) + 1

@@ -154,7 +154,7 @@ SUPERSEDED = {
     "delegate": Story([], link(), [link(), unlink()], LINKS, []),
     "reversed removal of a delegate": Story([link()], unlink(), [unlink(), link()], LINKS, ["doctor"]),
     "submitter": Story([register()], submitter(is_allowed=True), [submitter(is_allowed=False, number=NPI)], SUBMITTERS, []),
-    "submitter, dropped by a list": Story([register()], submitter(is_allowed=True), [register()], SUBMITTERS, []),
+    "submitter, dropped by a list": Story([register()], submitter(is_allowed=True), [register(submitters=())], SUBMITTERS, []),
     "contact": Story([register()], edit(), [edit(contact_email="new@example.org")], CONTACTS, [("new@example.org", "[]")]),
     "first registration": Story([], register(), [register(name="Main")], CLOSING, [("Main", None)]),
     "closed pharmacy": Story([register()], register(), [CLOSE_PHARMACY], CLOSING, [("Corner", "2026-06-01")]),

@@ -49,34 +49,13 @@ async def test_an_absent_column_or_empty_cell_keeps_the_facility_and_the_phone(o
         assert await read(operator, "facility, contact_phone, closed_weekdays") == (PROGRAM, "860-555-0102", "[6]")
 
 
-@pytest.mark.parametrize(("first_type", "rejected"), [("none", []), ("", ["facility"])])
-async def test_the_type_none_can_be_repeated_for_a_protected_dispenser_but_not_given_anew(
-    operator, first_type, rejected
-):
+@pytest.mark.parametrize("first_type", ["none", ""])
+async def test_the_type_none_can_be_repeated_for_a_protected_dispenser(operator, first_type):
     exempt = EXEMPT | {"exemption": "treatment"}
     assert await imports(operator, exempt | {"facility": first_type}) == NOTHING
-    assert await imports(operator, exempt | {"facility": "none"}) == ([], rejected)
+    assert await imports(operator, exempt | {"facility": "none"}) == NOTHING
     assert "stored" not in operator.counts
     assert await operator.portal.store.read(lambda tx: is_protected(tx, [DEA]))
-
-
-@pytest.mark.parametrize("origin", ["edit", "import", "release 0.14.0"])
-async def test_repeating_a_facility_type_that_followed_none_ends_no_protection(operator, origin):
-    await imports(operator, ENTRY | {"facility": "none"})
-    entry = ENTRY | {"facility": "institutional"}
-    if origin == "edit":
-        await decide(operator, d.DispenserChanged, **entry)
-        assert await imports(operator, ENTRY | {"facility": "none"}) == (["facility"], [])
-    else:
-        await imports(operator, entry)
-    store = operator.portal.store
-    if origin == "release 0.14.0":
-        await change(store, "UPDATE dispensers SET has_type_none = 1")
-        (statement,) = split_script(next(script for name, script in migrations("sqlite") if name.startswith("0831")))
-        await change(store, statement)
-    await operator.imports([row("A", **{"dispenser.details.type": "05"})])
-    await decide(operator, d.DispenserChanged, **entry | {"contact_phone": "860-555-0199"})
-    assert await operator.rows("SELECT status FROM treatment_statuses") == [("records",)]
 
 
 async def test_a_second_row_for_an_exemption_keeps_the_facility(operator):
@@ -122,7 +101,7 @@ async def test_only_a_decision_here_ends_the_protection_that_an_import_began(ope
     assert await operator.rows("SELECT dispenser FROM treatment_statuses") == [(DEA,)]
     assert await imports(operator, extract | {"facility": "institutional"}) == ([], ["facility"])
     assert await is_hidden()
-    await decide(operator, d.DispenserChanged, **ENTRY, facility="none")
+    await decide(operator, d.DispenserChanged, **ENTRY, facility="none", keeps_protection=False)
     assert await imports(operator, extract | {"facility": "OTP"}) == (["facility"], [])
     assert not await is_hidden()
 
@@ -168,7 +147,7 @@ DECISIONS = {
     "facility": (d.DispenserChanged, LISTED | {"facility": "licensed_facility"}),
     "name": (d.DispenserChanged, LISTED | {"name": "Maple Drugs"}),
     "dispenser_kind": (d.DispenserChanged, LISTED | {"dispenser_kind": "practitioner"}),
-    "npi": (d.DispenserChanged, LISTED | {"npi": None}),
+    "npi": (d.DispenserChanged, LISTED | {"npi": None, "removed": ["npi"]}),
     "closed_weekdays": (d.DispenserChanged, LISTED | {"closed_weekdays": []}),
     "closed_on": (d.DispenserChanged, LISTED | {"reopens": True}),
     "submitters": (d.DispenserSenderDecided, {"sender": "gateway", "is_allowed": False}),

@@ -56,7 +56,7 @@ def _mark_as_program(story: Story) -> None:
     remedy_day = story.choose_remedy_day(1)
     for patient, _ in _PATIENTS.values():
         story.expect_symptom(remedy_day, report_of(patient), r"\.report\.fills\[\w+\]\.mme_per_day")
-    story.do(remedy_day, "12:00", change(facility="none"), "faulty")
+    story.do(remedy_day, "12:00", change(facility="none", keeps_protection=False), "faulty")
 
 
 MISTAKES = {"pharmacy marked as a treatment program": _mark_as_program}

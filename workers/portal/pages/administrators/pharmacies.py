@@ -6,7 +6,7 @@ import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
-from typing import Any, Final
+from typing import Any, Final, get_args
 
 from pydantic import TypeAdapter, ValidationError
 from starlette.exceptions import HTTPException
@@ -20,6 +20,7 @@ from messages.dispenser import (
     DispenserExemptionDeclared,
     DispenserExemptionEnded,
     DispenserRegistered,
+    RemovableDetail,
 )
 from messages.list import ListedTicket
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
@@ -54,7 +55,8 @@ _EXEMPTIONS: Final = {
 _CONTACT_PROBLEMS: Final = {
     "suspended": "The account with this address is suspended, so this contact cannot submit data.",
     "revoked": "The account with this address is revoked, so this contact cannot submit data.",
-    "deactivated": "The account with this address is deactivated, so this contact may have left.",
+    "deactivated": "The account with this address is deactivated, so this contact may have left. The address can submit "
+    "data again only if you confirm it.",
     "deactivated_and_barred": "The account with this address is deactivated, and a suspension or license sanction still "
     "applies, so this contact cannot submit data.",
     "moved": "The account that had this address has moved to another one.",
@@ -173,6 +175,7 @@ def _validate_details(form: Form) -> dict[str, Any]:
         form.fail("Enter a DEA number, an NPI or an NCPDP number.", "dea")
     return {
         "keeps_protection": not form.values.get("is_not_program"),
+        "removed": [name for name in get_args(RemovableDetail) if not form.values.get(name)],
         "further_contacts": form.values.get("further_contacts") or [],
         "closed_weekdays": form.values.get("closed_weekdays") or [],
     }

@@ -1,0 +1,91 @@
+"""A registry message loses no value, and replaces no other dispenser, by leaving something out (rules 48, 61, 98)."""
+
+import asyncio
+
+import pytest
+from pydantic import ValidationError
+
+from messages.dispenser import DispenserChanged, DispenserRegistered
+from store.dispensing import treatment_statuses
+from tests.helpers.databases import rows
+from tests.helpers.treatment_programs import ENTRY, PROGRAM, Registry
+
+MAIN, NORTH, NPI, NCPDP = "AB1234563", "FE1234563", "1234567893", "0700004"
+DETAILS = {"npi": NPI, "ncpdp": NCPDP, "contact_phone": "860-555-0123", "facility": "institutional"}
+STORED = (MAIN, *DETAILS.values(), '["portal"]')
+
+
+@pytest.fixture
+async def registry(store):
+    registry = await Registry.begin(store)
+    await registry.register(MAIN, **DETAILS)
+    return registry
+
+
+async def read_entry(registry):
+    (entry,) = await rows(registry.store, "SELECT dea, npi, ncpdp, contact_phone, facility, submitters FROM dispensers")
+    return entry
+
+
+@pytest.mark.parametrize(
+    "message", [DispenserRegistered(**ENTRY, dea=MAIN), DispenserChanged(**ENTRY, dispenser=MAIN, npi=NPI)]
+)
+async def test_omitted_values_stay(registry, message):
+    assert (await registry.send(message)).status == "accepted"
+    assert await read_entry(registry) == STORED
+
+
+async def test_values_can_be_removed(registry):
+    removal = {"removed": ("npi", "contact_phone"), "facility": "none", "submitters": ()}
+    await registry.send(DispenserRegistered(**ENTRY, dea=MAIN, **removal))
+    assert await read_entry(registry) == (MAIN, "", NCPDP, "", "", "[]")
+    with pytest.raises(ValidationError, match="removed"):
+        DispenserRegistered(**ENTRY, dea=MAIN, npi=NPI, **removal)
+
+
+async def test_a_buyer_inherits_no_number_or_facility_type(registry):
+    await registry.change(MAIN, dea=NORTH)
+    assert await read_entry(registry) == (NORTH, "", "", DETAILS["contact_phone"], "", '["portal"]')
+
+
+@pytest.mark.parametrize(
+    ("dea", "shared", "field"),
+    [(NORTH, "npi", "npi"), (NORTH, "ncpdp", "ncpdp"), (None, "npi", "dea"), (None, "ncpdp", "dea")],
+)
+async def test_a_registration_without_the_entrys_dea_number_does_not_replace_it(registry, dea, shared, field):
+    refusal = await registry.register(dea, **{shared: DETAILS[shared]})
+    assert (refusal.code, refusal.field, await read_entry(registry)) == ("number_taken", field, STORED)
+
+
+async def test_an_entry_without_a_dea_number_can_get_one(registry):
+    await registry.change(MAIN, dea=None, npi=NPI, removed=("dea",))
+    await registry.register(NORTH, npi=NPI)
+    assert await read_entry(registry) == (NORTH, *STORED[1:])
+
+
+async def test_a_possible_programs_fills_stay_hidden_if_the_buyer_is_cleared_in_a_second_edit(registry):
+    await registry.fill(MAIN, 1, DSP24="02")
+    await registry.change(MAIN, dea=NORTH, npi=NPI)
+    await registry.change(NORTH, facility="none", keeps_protection=False)
+    await registry.fill(NORTH, 2)
+    assert await registry.disclosed() == {2}
+
+
+@pytest.mark.concurrent
+@pytest.mark.parametrize("store_url", ["postgres"], indirect=True)  # SQLite runs one transaction at a time.
+@pytest.mark.parametrize("step", ["lock_and_check_program", "add_other_sites"])
+async def test_a_fill_with_the_npi_of_an_entry_that_is_just_becoming_a_program_is_hidden(registry, monkeypatch, step):
+    await registry.register(NORTH)
+    run_step = getattr(treatment_statuses, step)
+    markings = []
+
+    async def mark_first(*arguments):
+        markings.append(asyncio.create_task(registry.change(MAIN, facility=PROGRAM)))
+        while not markings[0].done() and not await rows(registry.store, "SELECT 1 FROM pg_locks WHERE NOT granted"):
+            await asyncio.sleep(0.01)
+        return await run_step(*arguments)
+
+    monkeypatch.setattr(treatment_statuses, step, mark_first)
+    await registry.fill(NORTH, 1, npi=NPI)
+    await markings[0]
+    assert await registry.disclosed() == set()
