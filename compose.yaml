@@ -28,7 +28,7 @@ services:
     <<: &pmp { image: pmp, pull_policy: never }
     # Only this service builds the image, because parallel builds of one tag can fail.
     build: { context: ., dockerfile: Containerfile }
-    command: [topology, declare, --journal]
+    command: [topology, declare]
     depends_on: { rabbitmq: { condition: service_healthy }, postgres: { condition: service_healthy } }
     environment: &workers
       PMP_AMQP_URL: amqp://pmp:${PASSWORD:?}@rabbitmq/pmp

@@ -153,7 +153,8 @@ def _new_stage(stack: ExitStack) -> Stage:
 
 
 async def _measured(stage: Stage, names: list[str], size: Size) -> None:
-    await asyncio.gather(*(version.complete("no-store", "topology", "declare") for version in stage.versions))
+    for version in stage.versions:
+        await version.declare_topology()
     for name in names:
         for queue in (RECORD_QUEUE, FILE_QUEUE):  # an earlier figure may have left messages
             await stage.purge(queue)

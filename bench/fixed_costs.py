@@ -144,7 +144,7 @@ def _compare_all(other: Path) -> None:
         _compare(f"Round trips to PostgreSQL for a file of {_FILE_RECORDS} records", count_round_trips, other)
     with private_rabbitmq(print) as broker, tempfile.TemporaryDirectory() as folder:
         stage = Stage(broker.amqp_url, broker.management_url or "", Path(folder))
-        asyncio.run(stage.complete("no-store", "topology", "declare"))
+        asyncio.run(stage.declare_topology())
         _compare("Seconds until a new client has sent a message", partial(_time_client, broker.amqp_url), other)
 
 

@@ -85,9 +85,17 @@ class Stage:
         try:
             yield
         finally:
-            async with await aio_pika.connect(self.amqp_url) as connection:
-                channel = await connection.channel()
-                await channel.queue_delete(JOURNAL)
+            await self._delete_journal()
+
+    async def _delete_journal(self) -> None:
+        async with await aio_pika.connect(self.amqp_url) as connection:
+            channel = await connection.channel()
+            await channel.queue_delete(JOURNAL)
+
+    async def declare_topology(self) -> None:
+        """Create this version's queues. The journal exists only while a benchmark that needs it runs."""
+        await self.complete("no-store", "topology", "declare")
+        await self._delete_journal()
 
     def environment(self, store: Path | str) -> dict[str, str]:
         """Return the settings of a process."""

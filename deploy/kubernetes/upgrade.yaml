@@ -33,8 +33,8 @@ spec:
             - { name: temporary, mountPath: /data, readOnly: true }
         - name: declare
           image: pmp
-          # Remove --journal if your RabbitMQ has no streams, as with Amazon MQ.
-          args: [topology, declare, --journal]
+          # Add --no-journal if your RabbitMQ has no streams, as with Amazon MQ.
+          args: [topology, declare]
           env:
             - { name: PMP_SETTINGS_FILE, value: /etc/pmp/pmp.toml }
             - { name: SSL_CERT_FILE, value: /etc/pmp/ca.crt }

@@ -12,7 +12,7 @@ from store.recovery.coverage import Coverage
 
 _JOURNAL_RETENTION = timedelta(days=7)
 _FIRST_BACKUP_GRACE = timedelta(days=2)
-"""A nightly backup gets two chances after the first start with a journal, and after an upgrade."""
+"""A nightly backup gets two chances after the first start, and after an upgrade."""
 _FIRST_POSTGRES_BACKUP_GRACE = timedelta(days=7)
 """Another tool makes these backups, and often another team, which must first arrange to record them."""
 _BACK_UP = "Create a new backup now."
@@ -52,12 +52,9 @@ def describe_lost_commits(first_lost: LostCommit, zone: tzinfo) -> Risk:
 
 def find_worst_risk(coverage: Coverage, now: datetime, *, watches_backups: bool = True) -> Risk | None:
     """Return the worst risk. One is enough, because each ends with a new backup."""
-    if coverage.is_given_up:  # The operator has chosen to run without a journal.
-        return None
-    is_capturing_changes = bool(coverage.head.format)
-    if coverage.has_gap and not is_capturing_changes:
-        return DELETED
-    if coverage.has_gap:
+    if coverage.has_gap and not coverage.is_given_up:
+        if not coverage.has_journal:
+            return DELETED
         detail = f"RabbitMQ lost power, or the journal was deleted and re-created. {_BACK_UP}"
         return Risk("journal_incomplete", "The journal is missing change records from after the last backup", detail)
     text = _explain_old_backup(coverage, now) if watches_backups else None
@@ -67,22 +64,20 @@ def find_worst_risk(coverage: Coverage, now: datetime, *, watches_backups: bool 
 def _explain_old_backup(coverage: Coverage, now: datetime) -> str | None:
     since = coverage.backups_due_since
     backup = coverage.backup
-    if since is None:  # There is no journal, or it has not been checked yet.
+    if since is None:  # No worker has run yet.
         return None
     # A time far in the future comes from a wrong clock, and must not silence the alert.
     if backup is None:
         grace = _FIRST_POSTGRES_BACKUP_GRACE if coverage.is_postgres else _FIRST_BACKUP_GRACE
         is_late = abs(now - since) > grace
-        return (
-            "No backup has been recorded since the journal was enabled or since the last upgrade" if is_late else None
-        )
+        period = " since the journal was enabled or since the last upgrade" if coverage.has_journal else ""
+        return f"No backup has been recorded{period}" if is_late else None
     if backup.is_outgrown:
         return "The journal has reached its size limit and dropped changes made after the last backup"
     if backup.made_at - now > _JOURNAL_RETENTION:
         return "The last backup is dated in the future, so its age is unknown"
     if now - backup.made_at > _JOURNAL_RETENTION:
-        return (
-            f"The last backup is {format_age(backup.made_at, now)} old, but the journal keeps changes for only "
-            f"{_JOURNAL_RETENTION.days} days"
-        )
+        text = f"The last backup is {format_age(backup.made_at, now)} old"
+        reach = f", but the journal keeps changes for only {_JOURNAL_RETENTION.days} days"
+        return text + reach if coverage.has_journal else text
     return None

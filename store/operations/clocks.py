@@ -6,6 +6,7 @@ dates that have not come yet. In the queries, ``believed_to`` is the latest time
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
@@ -34,6 +35,23 @@ async def last_future_run(tx: Transaction, today: date, now: datetime) -> date |
         "clocks.future_runs", today=today.isoformat(), believed_to=format_db_timestamp(now + CLOCK_SKEW_MAX)
     )
     return date.fromisoformat(row["for_date"]) if row["for_date"] else None
+
+
+async def find_last_run_date(tx: Transaction, sweeps: Collection[str]) -> date | None:
+    """Return the last date for which one of these daily sweeps has run."""
+    runs = await tx.rows("sweeps.last_runs")
+    return max((date.fromisoformat(run["for_date"]) for run in runs if run["sweep"] in sweeps), default=None)
+
+
+async def find_confirmed_date(tx: Transaction, today: date) -> date | None:
+    """Return the last date up to today that an operator has confirmed."""
+    [(confirmed_on,)] = await tx.rows("clocks.confirmed_date", today=today.isoformat())
+    return date.fromisoformat(confirmed_on) if confirmed_on else None
+
+
+async def confirm_date(tx: Transaction, today: date) -> None:
+    """Store that an operator has checked today's date."""
+    await tx.run("clocks.confirm_date", today=today.isoformat())
 
 
 async def delete_future_runs(tx: Transaction, today: date) -> int:

@@ -52,7 +52,7 @@ class Coverage:
     is_given_up: bool
     """Whether an operator has chosen to run without a journal."""
     backups_due_since: datetime | None
-    """Since when `pmp backup` is expected, or None without a journal."""
+    """Since when `pmp backup` is expected, or None until a worker has run with the current format."""
     is_postgres: bool = False
 
     @property
@@ -77,8 +77,8 @@ async def read(tx: Transaction) -> Coverage:
     made_at = parse_optional_timestamp(row["backup_at"])
     if made_at and row["backup_format"] == head.format:
         backup = Backup(made_at, row["backup_offset"], bool(row["is_backup_outgrown"]))
-    # ``watched_since`` is the time of the first journal check under the format ``watched_format``.
-    is_current_format_checked = head.format > 0 and head.format == row["watched_format"]
+    # ``watched_since`` is the time of the first check under the format ``watched_format``.
+    is_current_format_checked = head.format == row["watched_format"]
     return Coverage(
         head=head,
         mark=checkpoint,
@@ -117,6 +117,11 @@ async def move_checkpoint(
         format=format_,
         now=format_db_timestamp(now),
     )
+
+
+async def watch_without_journal(tx: Transaction, now: datetime) -> None:
+    """Expect backups from now on at a site without a journal, unless they are expected already."""
+    await tx.run("coverage.watch_without_journal", now=format_db_timestamp(now))
 
 
 async def clear_checkpoint(tx: Transaction) -> None:

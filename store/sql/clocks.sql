@@ -5,6 +5,12 @@ SELECT (julianday('now') - 2440587.5) * 86400 AS seconds
 -- name: seconds postgres
 SELECT CAST(extract(epoch FROM clock_timestamp()) AS DOUBLE PRECISION) AS seconds
 
+-- name: confirmed_date
+SELECT max(confirmed_on) AS confirmed_on FROM confirmed_dates WHERE confirmed_on <= :today
+
+-- name: confirm_date
+INSERT INTO confirmed_dates (confirmed_on) VALUES (:today) ON CONFLICT DO NOTHING
+
 -- name: future_runs
 SELECT max(for_date) AS for_date FROM sweep_runs
 WHERE for_date > :today AND ran_at > :believed_to AND sweep NOT LIKE 'early %'

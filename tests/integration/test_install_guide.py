@@ -55,7 +55,8 @@ def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
         "pmp:CHANGE-ME@127.0.0.1/pmp": f"{own}:{place}",
         "pmp:CHANGE-ME@127.0.0.1:15672": f"{own}:{password}@{management.hostname}:{management.port}",
         "\npmp = ": f"\n{own} = ",
-        "\nportal = ": f"\n{portal} = ",
+        "[publishers]\n": f'[publishers]\n{portal} = ["ticket.opened"]\n',
+        "[speaks_for]\n": f'[speaks_for]\n{portal} = ["account_holders"]\n',
         'transport = "smtp"': 'transport = "folder"',
         "/var/lib/pmp": str(data),
         "@AUDIT_KEY@": secrets.token_hex(16),
@@ -82,7 +83,7 @@ def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
             stack.callback(ask_management, rabbitmq, "DELETE", f"/api/users/{user}")
         manage("PUT", f"permissions/{vhost}/{own}", dict.fromkeys(("configure", "write", "read"), ".*"))
         pmp("settings")
-        pmp("topology", "declare", "--journal")
+        assert "create queue pmp.journal" in pmp("topology", "declare")
         pmp("doctor")
         manage("POST", "definitions", json.loads(pmp("publishers", "permissions")))
         stack.enter_context(pmp.running("run"))

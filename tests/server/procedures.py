@@ -61,6 +61,8 @@ class Operator:
         run, steps = self.server.run, self.page("install").section("Steps")
         run(*steps.step(3).lines())
         self.server.edit(_SETTINGS, {"CHANGE-ME": _PASSWORD})
+        # Without a mail server, emails would wait and raise an alert. The previous release has this line as a comment.
+        self.server.edit(_SETTINGS, {'transport = "smtp"': 'transport = "folder"'})
         if with_postgres:
             self.create_postgres_database()
             self.switch_database()
@@ -108,13 +110,24 @@ class Operator:
     def _set_up_portal(self) -> None:
         steps = self.page("portal").section("Set it up on a server")
         self.server.run(*steps.step(1).lines())
-        self.server.edit(_SETTINGS, {"\nportal = ": "\npmp-portal = "})
+        groups = '["applicants", "account_holders", "supervisors", "administrators"]'
+        self.server.edit(
+            _SETTINGS,
+            {
+                "[publishers]\n": "[publishers]\npmp-portal = []\n",
+                "[speaks_for]\n": f"[speaks_for]\npmp-portal = {groups}\n",
+            },
+        )
         self._list_portal_messages()
         self._import_permissions()
         self.server.run("systemctl restart pmp@run")
         key = self.server.run(steps.step(3).inline("pmp keys public")).strip()
         self.server.edit("/etc/pmp-portal/portal.toml", {"CHANGE-ME": _PASSWORD, '_key = ""': f'_key = "{key}"'})
         self.server.run(*steps.step(3).lines())
+
+    def _choose_transport(self, transport: str) -> None:
+        present = re.search(r'\n(# )?transport = ".*"', self.server.run(f"cat {_SETTINGS}"))[0]
+        self.server.edit(_SETTINGS, {present: f'\ntransport = "{transport}"'})
 
     def _list_portal_messages(self) -> None:
         kinds = re.findall(r"\w+\.\w+", self.server.run("pmp portal --kinds"))
@@ -198,7 +211,10 @@ class Operator:
         self.previous_version = self.version
         self.unpack_and_install(archive)
         run, steps = self.server.run, self.page("upgrade")
-        run(*steps.step(1).lines(), steps.step(3).inline("systemctl"))
+        run(*steps.step(1).lines())
+        self._choose_transport("folder")
+        assert "PMP_TRANSPORT is not set" not in run(f"{steps.step(2).inline('pmp settings')} 2>&1")
+        run(steps.step(3).inline("systemctl"))
         run(*map(steps.step(4).inline, ("pmp migrate", "pmp topology", "pmp doctor")))
         self._list_portal_messages()
         run(*steps.step(5).lines(), steps.step(6).inline("systemctl"))
@@ -232,8 +248,7 @@ class Operator:
         """Write to a mailbox that does not exist. Postfix accepts the email, and bounces it afterward."""
         run, section = self.server.run, self.page("mail").section("Bounces")
         run("postconf -e 'mydestination = pmp.example.org' 'local_recipient_maps ='", "systemctl restart postfix")
-        present = re.search(r'\n(# )?transport = ".*"', run(f"cat {_SETTINGS}"))[0]
-        self.server.edit(_SETTINGS, {present: '\ntransport = "smtp"'})
+        self._choose_transport("smtp")
         run(
             "systemctl restart pmp@run", *section.lines("echo"), *section.lines("newaliases"), *section.lines("install")
         )

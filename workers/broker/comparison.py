@@ -13,7 +13,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from workers.broker.definitions import CANARY_KEY_PREFIX
 from workers.broker.findings import Finding, Severity, as_journal_only, finding
 from workers.broker.routing import list_journal_only_bindings, list_missing_bindings
-from workers.broker.snapshot import BrokerState, PolicyState, QueueState
+from workers.broker.snapshot import BrokerState, PolicyState, QueueState, Scalar
 from workers.broker.topology import (
     DEAD,
     INBOUND,
@@ -25,6 +25,7 @@ from workers.broker.topology import (
     Queue,
     Version,
     journal_bindings,
+    journal_policy,
 )
 
 _ESSENTIAL_KEYS = frozenset(
@@ -38,6 +39,7 @@ _STORAGE_KEYS = frozenset(
 _REPLICAS = 3
 """Enough to survive the loss of one node."""
 _DEAD_LETTER_ARGUMENT = "x-dead-letter-exchange"
+_SECONDS_BY_AGE_UNIT = {"s": 1, "m": 60, "h": 3600, "D": 86_400, "M": 30 * 86_400, "Y": 365 * 86_400}
 _MISSING_BINDING_CHECKS = {DEAD: "dead_letter.unbound", UNROUTED: "alternate.unbound"}
 
 
@@ -54,6 +56,7 @@ def compare(plan: Plan, broker: BrokerState, handler_seconds: float) -> Iterator
     yield from _find_blind_spots(broker)
     for policy in plan.policies:
         yield from _compare_policy(policy, broker)
+    yield from _compare_retention(broker)
     yield from missing_replicas(plan, broker.queues, broker.nodes or ())
 
 
@@ -263,6 +266,28 @@ def _compare_policy(policy: Policy, broker: BrokerState) -> Iterator[Finding]:
         keys = sorted(operator_policy.definition.keys() - _STORAGE_KEYS) if operator_policy else ["settings"]
         if keys:
             yield finding("operator_policy.tightens", name, other=state.operator_policy, keys=", ".join(keys))
+
+
+def _compare_retention(broker: BrokerState) -> Iterator[Finding]:
+    """Yield each limit by which a policy shortens the journal. For a stream, a policy overrides the arguments."""
+    journal = broker.queues.get(JOURNAL)
+    if journal is None:
+        return
+    operator_policy = _find_policy(broker.operator_policies, journal.operator_policy or "")
+    for setting in journal_policy().settings:
+        limit = journal.effective_policy_definition.get(setting.key, setting.value)
+        if _read_limit(limit) < _read_limit(setting.value):
+            is_from_operator = operator_policy is None or operator_policy.definition.get(setting.key) == limit
+            policy = (is_from_operator and journal.operator_policy) or journal.policy
+            yield finding(
+                "journal.retention", JOURNAL, other=policy, key=setting.key, limit=limit, planned=setting.value
+            )
+
+
+def _read_limit(limit: Scalar) -> int:
+    """Return a size in bytes, or an age such as ``12h`` in seconds."""
+    text = str(limit)
+    return int(text) if text.isdigit() else int(text[:-1]) * _SECONDS_BY_AGE_UNIT[text[-1]]
 
 
 def _compare_definition(policy: Policy, actual: PolicyState, version: Version) -> Iterator[Finding]:

@@ -15,7 +15,7 @@ from messages.errors import BrokerAway, Misconfigured
 from workers.broker.connection import connected
 from workers.broker.management import Management
 from workers.broker.snapshot import BrokerState
-from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS, Plan, Policy, journal_bindings
+from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS, Plan, Policy, journal_bindings, journal_policy
 
 CONNECT_SECONDS = 10.0
 DECLARE_SECONDS = 60.0
@@ -40,11 +40,16 @@ class Change:
 
 
 async def declare(
-    url_or_connection: str | AbstractConnection, management: Management | None, plan: Plan, *, journal: bool = False
+    url_or_connection: str | AbstractConnection,
+    management: Management | None,
+    plan: Plan,
+    *,
+    journal: bool | None = False,
 ) -> tuple[Change, ...]:
     """Create what is missing, correct the policies and return the changes. Nothing is removed.
 
-    With ``journal`` the journal is created, too. One that exists gets the bindings that it lacks.
+    With ``journal`` the journal is created, too, and with None only in a virtual host that has none of the planned queues. A
+    journal that exists gets the bindings and the policy that it lacks.
 
     Policies come before their queues, so that no queue is ever without its policy. The queues for dead letters come first.
 
@@ -55,19 +60,20 @@ async def declare(
     if management is None:
         raise Misconfigured(NO_MANAGEMENT)
     broker = await management.snapshot()
-    has_journal = journal or JOURNAL in broker.queues
+    has_journal = _needs_journal(plan, broker, journal=journal)
     # The changes are listed first, from the snapshot. Declaring something that already exists has no effect.
     planned_changes = _list_changes(plan, broker, has_journal=has_journal)
     try:
         async with asyncio.timeout(DECLARE_SECONDS), _open_channel(url_or_connection) as channel:
             for exchange in plan.exchanges:
                 await channel.declare_exchange(exchange.name, exchange.kind, durable=True)
-            for policy in plan.policies:
-                if not _is_up_to_date(policy, broker):
-                    await management.put_policy(policy, broker.version)
+            for policy in _list_outdated_policies(plan, broker, has_journal=has_journal):
+                await management.put_policy(policy, broker.version)
+            if has_journal:  # This precedes the queues, so that a second attempt still finds a new virtual host.
+                await channel.declare_queue(JOURNAL, durable=True, arguments=dict(JOURNAL_ARGUMENTS))
             await _declare_queues(channel, plan)
             if has_journal:
-                await _declare_journal(channel, plan)
+                await _bind_journal(channel, plan)
     except ChannelPreconditionFailed as error:
         raise Misconfigured(
             "A queue or exchange with this name already exists with different properties. "
@@ -82,12 +88,18 @@ async def declare(
     return planned_changes
 
 
-async def changes(management: Management | None, plan: Plan, *, journal: bool = False) -> tuple[Change, ...]:
+async def changes(management: Management | None, plan: Plan, *, journal: bool | None = False) -> tuple[Change, ...]:
     """Return the changes that ``declare`` would make."""
     if management is None:
         raise Misconfigured(NO_MANAGEMENT)
     broker = await management.snapshot()
-    return _list_changes(plan, broker, has_journal=journal or JOURNAL in broker.queues)
+    return _list_changes(plan, broker, has_journal=_needs_journal(plan, broker, journal=journal))
+
+
+def _needs_journal(plan: Plan, broker: BrokerState, *, journal: bool | None) -> bool:
+    """Return whether the site has or gets a journal. An upgrade must not bring back one that was given up."""
+    is_new_site = not any(queue.name in broker.queues for queue in plan.queues)
+    return JOURNAL in broker.queues or (is_new_site if journal is None else journal)
 
 
 async def _declare_queues(channel: AbstractChannel, plan: Plan) -> None:
@@ -98,8 +110,8 @@ async def _declare_queues(channel: AbstractChannel, plan: Plan) -> None:
                 await declared.bind(binding.exchange, binding.routing_key)
 
 
-async def _declare_journal(channel: AbstractChannel, plan: Plan) -> None:
-    stream = await channel.declare_queue(JOURNAL, durable=True, arguments=dict(JOURNAL_ARGUMENTS))
+async def _bind_journal(channel: AbstractChannel, plan: Plan) -> None:
+    stream = await channel.get_queue(JOURNAL, ensure=False)
     for binding in journal_bindings(plan):
         await stream.bind(binding.exchange, binding.routing_key)
 
@@ -125,9 +137,8 @@ def _list_changes(plan: Plan, broker: BrokerState, *, has_journal: bool) -> tupl
     for exchange in plan.exchanges:
         if exchange.name not in broker.exchanges:
             needed.append(Change("create", "exchange", exchange.name))
-    for policy in plan.policies:
-        if not _is_up_to_date(policy, broker):
-            needed.append(Change("change" if policy.name in existing_policies else "create", "policy", policy.name))
+    for policy in _list_outdated_policies(plan, broker, has_journal=has_journal):
+        needed.append(Change("change" if policy.name in existing_policies else "create", "policy", policy.name))
     for name in queue_names:
         if name not in broker.queues:
             needed.append(Change("create", "queue", name))
@@ -135,6 +146,11 @@ def _list_changes(plan: Plan, broker: BrokerState, *, has_journal: bool) -> tupl
         if binding not in existing_bindings:
             needed.append(Change("create", "binding", f"{binding.exchange} --{binding.routing_key}--> {binding.queue}"))
     return tuple(needed)
+
+
+def _list_outdated_policies(plan: Plan, broker: BrokerState, *, has_journal: bool) -> list[Policy]:
+    policies = (*plan.policies, journal_policy()) if has_journal else plan.policies
+    return [policy for policy in policies if not _is_up_to_date(policy, broker)]
 
 
 def _is_up_to_date(policy: Policy, broker: BrokerState) -> bool:

@@ -14,7 +14,7 @@ from typing import Annotated, Literal
 
 from pydantic import BaseModel, BeforeValidator, ConfigDict, Field, model_validator
 
-from workers.broker.topology import Binding, Plan, Version
+from workers.broker.topology import JOURNAL, Binding, Plan, Version
 
 
 def _normalize_empty_table(value: object) -> object:
@@ -31,7 +31,12 @@ _ARGUMENT_WINS = frozenset({"dead-letter-exchange", "dead-letter-routing-key", "
 _POLICY_KINDS = {
     "queues": frozenset({"queues", "quorum_queues", "all"}),
     "exchanges": frozenset({"exchanges", "all"}),
+    "streams": frozenset({"queues", "streams", "all"}),
 }
+_STREAM_KEYS = frozenset(
+    {"max-age", "max-length-bytes", "queue-leader-locator", "stream-max-segment-size-bytes", "stream-filter-size-bytes"}
+)
+"""For a stream, RabbitMQ skips a policy with a key that streams do not support, such as ``overflow``."""
 
 
 class State(BaseModel):
@@ -121,11 +126,10 @@ class PolicyState(State):
     priority: int = 0
     definition: Table = Field(default_factory=dict)
 
-    def matches(self, name: str, applies_to: Literal["queues", "exchanges"]) -> bool:
-        """Return whether the policy fits a queue or exchange. A pattern that Python cannot read counts as fitting.
-
-        Every queue counts as a quorum queue, so this cannot judge the journal or the queues that serve as locks.
-        """
+    def matches(self, name: str, applies_to: Literal["queues", "exchanges", "streams"]) -> bool:
+        """Return whether the policy fits a quorum queue, exchange or stream. A pattern that Python cannot read fits."""
+        if applies_to == "streams" and not self.definition.keys() <= _STREAM_KEYS:
+            return False
         try:
             return self.applies_to in _POLICY_KINDS[applies_to] and re.search(self.pattern, name) is not None
         except re.error:
@@ -247,6 +251,8 @@ def is_current(plan: Plan, broker: BrokerState) -> bool:
 
     RabbitMQ lists policies at once. The queues show them, and their counts, up to five seconds later.
     """
+    if JOURNAL in broker.queues and not _shows_its_policies(broker.queues[JOURNAL], broker):
+        return False
     queues = [broker.queues[queue.name] for queue in plan.queues if queue.name in broker.queues]
     return all(queue.hidden == 0 and _shows_its_policies(queue, broker) for queue in queues)
 
@@ -282,6 +288,6 @@ def _is_expected(reported_name: str | None, candidates: Sequence[PolicyState]) -
 
 def _find_highest_priority(name: str, policies: Sequence[PolicyState]) -> list[PolicyState]:
     """Return the fitting policy of the highest priority, or several of the same priority."""
-    matching = [policy for policy in policies if policy.matches(name, "queues")]
+    matching = [policy for policy in policies if policy.matches(name, "streams" if name == JOURNAL else "queues")]
     highest = max((policy.priority for policy in matching), default=0)
     return [policy for policy in matching if policy.priority == highest]

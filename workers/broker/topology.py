@@ -178,6 +178,12 @@ def journal_bindings(plan: Plan) -> tuple[Binding, ...]:
     return tuple(replace(binding, queue=JOURNAL) for binding in plan.bindings if binding.exchange == INBOUND)
 
 
+def journal_policy() -> Policy:
+    """Return the policy of the journal. It repeats the arguments, which any general policy of the site would override."""
+    retention = tuple(Setting(key, JOURNAL_ARGUMENTS[f"x-{key}"]) for key in ("max-age", "max-length-bytes"))
+    return Policy(JOURNAL, "queues", PRIORITY_FIRST - 1, retention)
+
+
 def plan_topology(families: Sequence[str] = ()) -> Plan:
     """Return the topology for some families, or for all if none are given. Each family gets its queues, bindings and policies."""
     keys_by_queue: dict[str, tuple[str, ...]] = {}

@@ -106,8 +106,7 @@ def _start_recoverability_checks(process: Process) -> None:
     journal_writer = process.notes  # It publishes a change record to the journal for each commit.
     check = JournalCheck(process.settings.amqp_url.get_secret_value(), journal_writer, process.failures)
     process.stack.push_async_callback(check.close)
-    if journal_writer.may_be_on:
-        process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
+    process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)
     if management := build_management_client(process.settings):
         process.serve("nodes", partial(check_nodes, management, process.failures), poll_seconds=CHECK_SECONDS)
         process.serve("replicas", partial(check_replicas, management, process.failures), poll_seconds=CHECK_SECONDS)

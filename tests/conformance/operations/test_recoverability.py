@@ -40,6 +40,10 @@ def backup(day=0):
     return step
 
 
+def runs_without_journal(day=0):
+    return lambda tx: coverage.watch_without_journal(tx, BEGIN + timedelta(day))
+
+
 def lost(note_no):
     return lambda tx: coverage.record_loss(tx, note_no)
 
@@ -54,7 +58,11 @@ UPGRADED = [*BACKED_UP, notes_up_to(9, format_=8), checked(3)]
 DELETED = [*BACKED_UP, notes_up_to(5, format_=0), lost(6)]
 OLD, INCOMPLETE = "backup_too_old", "journal_incomplete"
 CASES = {
-    "no journal": ([], 30, None),
+    "no worker has run": ([], 30, None),
+    "a new site without a journal": ([runs_without_journal()], 1.9, None),
+    "no journal, a restart and never a backup": ([runs_without_journal(), runs_without_journal(7)], 7.1, OLD),
+    "no journal and a recent backup": ([runs_without_journal(), backup(24)], 30, None),
+    "no journal and an old backup": ([runs_without_journal(), backup(22)], 30, OLD),
     "a new site": (STARTED, 1.9, None),
     "never a backup": ([*STARTED, checked(2)], 7.1, OLD),
     "a backup that the journal reaches": (BACKED_UP, 6.9, None),
@@ -68,7 +76,8 @@ CASES = {
     "a loss after the backup": ([*BACKED_UP, notes_up_to(9), lost(6), lost(5)], 1, INCOMPLETE),
     "a backup after the loss": ([*BACKED_UP, notes_up_to(9), lost(9), backup()], 1, None),
     "a backup without a journal": ([*DELETED, backup()], 1, INCOMPLETE),
-    "given up": ([*DELETED, coverage.give_up, lost(7)], 30, None),
+    "given up": ([*DELETED, coverage.give_up, lost(7), backup(29)], 30, None),
+    "given up, with an old backup": ([*DELETED, coverage.give_up], 30, OLD),
     "taken up again": ([*DELETED, coverage.give_up, notes_up_to(6), checked(30)], 31, None),
     "taken up again, without a backup": ([*DELETED, coverage.give_up, notes_up_to(6), checked(1)], 9, OLD),
 }  # fmt: skip

@@ -1,5 +1,6 @@
 """A stored time from the future hides no fault, raises no old one, and holds no work back."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -14,8 +15,10 @@ from store.operations import clocks, failures, flow, integrity_checks, sweep_run
 from store.operations.waiting import waiting_since
 from tests.helpers.clock import Clock
 from tests.helpers.databases import change, rows
+from tests.unit.handlers.bench import example_programme
 from workers.infrastructure.clock_check import ClockCheck
 from workers.infrastructure.service_loop import FailureTracker
+from workers.scheduler.scheduler import Scheduler
 
 NOW = datetime(2026, 6, 15, 20, 0, tzinfo=UTC)
 HOURS, YEAR, LEASE = timedelta(hours=5), timedelta(days=365), timedelta(minutes=1)
@@ -59,6 +62,40 @@ async def test_a_sweep_for_a_future_date_needs_a_person_and_hides_no_missed_run(
     assert await store.write(lambda tx: clocks.delete_future_runs(tx, NOW.date())) == 1
     assert not await store.read(lambda tx: sweep_runs.has_run(tx, "password_expiry", on))
     assert "clock_wrong" not in await names(store)
+
+
+async def list_scheduled_jobs(store, now, monkeypatch):
+    """Return the jobs that one round of each of a scheduler's loops would run."""
+    jobs = set()
+
+    async def run_due(_self, _stopping, only):
+        jobs.update(job.name for job in only)
+
+    monkeypatch.setattr(Scheduler, "run_due", run_due)
+    monkeypatch.setattr("workers.scheduler.scheduler.run_until_stopped", lambda _name, run_once, **_: run_once())
+    await Scheduler(store, example_programme(), lambda: now, "app").run(asyncio.Event())
+    return jobs
+
+
+@pytest.mark.parametrize(
+    ("days_ahead", "confirmed_days_ahead", "waits"),
+    [(7, None, False), (8, None, True), (365, 0, True), (365, 365, False), (365, 364, False), (30, 365, True)],
+)
+async def test_after_a_gap_of_over_a_week_the_daily_jobs_wait_for_an_operator(
+    store, monkeypatch, days_ahead, confirmed_days_ahead, waits
+):
+    now = NOW + timedelta(days_ahead)
+    await store.write(lambda tx: sweep_runs.claim(tx, "password_expiry", NOW.date(), by="app", now=NOW))
+    await store.write(lambda tx: sweep_runs.claim(tx, "proof", now.date(), by="app", now=now))
+    if confirmed_days_ahead is not None:
+        await store.write(lambda tx: clocks.confirm_date(tx, NOW.date() + timedelta(confirmed_days_ahead)))
+    assert "clock_wrong" not in await names(store, now), "a stopped scheduler has its own alert"
+    await store.write(lambda tx: flow.write_heartbeat(tx, flow.Process("app:1", ("scheduler",), "1", now, now, {}), {}))
+
+    jobs = await list_scheduled_jobs(store, now, monkeypatch)
+
+    assert "operators_on_call" in jobs
+    assert ("password_expiry" not in jobs, "clock_wrong" in await names(store, now)) == (waits, waits)
 
 
 async def test_a_sweep_that_ran_some_hours_early_needs_nobody(store):

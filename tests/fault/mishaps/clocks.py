@@ -2,8 +2,10 @@
 
 from datetime import timedelta
 
+from store.operations import clocks
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, running, settled
 from tests.helpers.site import until
+from workers.factory import open_store
 
 
 async def _worker_runs_ahead_and_is_left_out(stage):
@@ -16,11 +18,19 @@ async def _worker_runs_ahead_and_is_left_out(stage):
     await stage.later()
 
 
+async def _confirm_the_wrong_date(stage, moment):
+    """Without an operator's mistake, the daily jobs would wait."""
+    settings = stage.site.settings()
+    async with open_store(settings) as store:
+        await store.write(lambda tx: clocks.confirm_date(tx, settings.programme.local_date(moment)))
+
+
 def _starts_once(wrong_by, *, sweeps=False):
     async def cause(stage):
         await stage.stop()
         process = await stage.start("run", clock_wrong_by=wrong_by)
         if sweeps:
+            await _confirm_the_wrong_date(stage, stage.now() + wrong_by)
             await until(lambda: f'"on": "{(stage.now() + wrong_by).year}' in stage.said(process), "a sweep runs")
         await stage.later()
         await stage.stop()

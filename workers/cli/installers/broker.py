@@ -82,12 +82,13 @@ def _build_topology_json(topology: Plan) -> dict[str, object]:
 async def declare(
     *,
     journal: Annotated[
-        bool,
+        bool | None,
         Parameter(
-            negative="",
-            help="Also create the journal, which keeps a copy of all messages for 7 days for `pmp recover`.",
+            negative="--no-journal",
+            help="Whether to create the journal, which keeps a copy of all messages for 7 days for `pmp recover`. By "
+            "default, only a new site gets one. Use --no-journal if RabbitMQ has no streams, as with Amazon MQ.",
         ),
-    ] = False,
+    ] = None,
     dry_run: DryRun = False,
     json: AsJson = False,
 ) -> None:

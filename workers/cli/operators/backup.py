@@ -103,7 +103,7 @@ async def _copy_database(settings: Settings, file: Path) -> None:
         with progress_bar("Copying the database"):
             await store.backup(file)
         try:
-            if coverage_before is not None and coverage_before.head.format:  # The site has a journal.
+            if coverage_before is not None:
                 await store.write(lambda tx: coverage.record_backup(tx, coverage_before, began_at))
         except PmpError as error:  # The copy of a full or damaged database is worth the most.
             print_notice(f"warning: The backup is complete, but it could not be recorded in the database. {error}")

@@ -1,4 +1,4 @@
-"""`pmp clock`: recover from a clock that was ahead, and so ran sweeps (daily scheduled jobs) for future dates."""
+"""`pmp clock`: confirm the date, after a long gap between the daily jobs or after a clock that was ahead."""
 
 from __future__ import annotations
 
@@ -11,21 +11,22 @@ from workers.cli.output import print_json, print_line
 
 
 async def clock(*, why: ReasonOption, json: AsJson = False) -> None:
-    """Confirm that the system clock is now correct, after it was set to a future date.
+    """Confirm that the system clock is correct, after a long outage or after it was set to a future date.
 
-    Scheduled jobs that ran for future dates will run again on those dates. Changes they made and emails they sent are
-    not undone.
+    If no daily job has run for over a week, they all wait for this command. Scheduled jobs that ran for future dates will
+    run again on those dates. Changes they made and emails they sent are not undone.
     """
     settings = load_site_settings()
     operator_decision = build_decision(settings, why)
     today = settings.programme.local_date(operator_decision.now())
 
-    async def delete_future_runs(tx: Transaction) -> int:
+    async def confirm(tx: Transaction) -> int:
         await operator_decision.record(tx, "clock.confirm", today.isoformat())
+        await clocks.confirm_date(tx, today)
         return await clocks.delete_future_runs(tx, today)
 
     async with store_to_change(settings) as store:
-        deleted_count = await store.write(delete_future_runs)
+        deleted_count = await store.write(confirm)
     if json:
         print_json({"today": today.isoformat(), "runs_forgotten": deleted_count})
     else:

@@ -20,6 +20,7 @@ from workers.command_support.terminal import print_notice
 from workers.factory import build_programme, now, open_store
 from workers.recovery.ownership import flag_new_database_if_host_in_use
 from workers.scheduler.projection import TreatmentsProjection
+from workers.startup.process import refuse_migration_before_recovery
 
 rebuild_app = App(name="rebuild", help="Recompute patient data from the dispensation records.", help_format="plaintext")
 
@@ -27,10 +28,14 @@ _POLL_SECONDS = 0.5
 
 
 async def migrate(*, json: AsJson = False) -> None:
-    """Create or update the database tables. It is safe to run this command more than once."""
+    """Create or update the database tables. It is safe to run this command more than once.
+
+    Exit code 78: the database is a restored backup that needs `pmp recover` first.
+    """
     settings = load_site_settings()
     url = settings.amqp_url.get_secret_value()
     async with open_store(settings) as store:
+        await refuse_migration_before_recovery(settings, store)
         is_new = not await store.read(age.applied_migrations)
         with progress_bar("Updating the tables", quiet=json):
             applied = list(await store.migrate())
