@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 import traceback
 from collections.abc import Callable, Iterator, Mapping, MutableMapping
-from functools import lru_cache
+from functools import cached_property, lru_cache
 from pathlib import Path
 from typing import Any
 
@@ -34,6 +34,7 @@ _CONTENT = re.compile(r'(<(?i:style)[^<]*|>\s*+(?=[^<])|="(?=http))([^<>"]*)')
 _MARKER = "\ue000"
 """A private-use character that encloses the index of a placeholder."""
 _LAYOUT_VARIABLES = {"audience", "disclaimer", "subject", "notice"}
+_BODY_MARK = "\0"
 
 
 class Composer:
@@ -67,6 +68,21 @@ class Composer:
         return self._render(
             self._text_environment, "layout.txt", {**facts, **frame, "notice": _template_path(template, "body.txt")}
         )
+
+    def text_body(self, template: Template, facts: Mapping[str, object]) -> str:
+        """Return the plain text without its layout. It is cut out of the whole, because it may use the layout's macros."""
+        variables = {
+            "disclaimer": "",
+            "subject": "",
+            "notice": self._marked_body,
+            "body_file": _template_path(template, "body.txt"),
+        }
+        _, _, rest = self._render(self._text_environment, "layout.txt", {**facts, **variables}).partition(_BODY_MARK)
+        return rest.rpartition(_BODY_MARK)[0]
+
+    @cached_property
+    def _marked_body(self) -> jinja2.Template:
+        return self._text_environment.from_string(_BODY_MARK + "{% include body_file %}" + _BODY_MARK)
 
     def html(self, template: Template, facts: Mapping[str, object], **frame: str) -> str:
         """Return the HTML in its layout."""

@@ -222,8 +222,8 @@ class Renderer:
         """Return the facts of a notice, its subject, its first paragraph after the greeting, and the link of its button."""
         template = self.template(notice.name)
         facts = self._prepare_variables(template, notice)
-        text = self._composer.text(template, facts, disclaimer="", subject="").strip()
-        opening = next(paragraph for paragraph in text.split("\n\n") if not paragraph.startswith("Hello "))
+        text = self._composer.text_body(template, facts).strip()
+        opening = next((paragraph for paragraph in text.split("\n\n") if not paragraph.startswith("Hello ")), "")
         button = _BUTTON.search(text)
         link = button[0] if button else self._sender.portal_url
         return {**notice.facts, "title": self._composer.subject(template, facts), "opening": opening, "link": link}

@@ -37,9 +37,19 @@ from store.dispensing import contact_access
 from store.help_desk import tickets
 from store.messaging import bounces, mail_order
 
-_REQUESTER_EMAILS = tuple(
-    f"ticket.{step}" for step in ("opened", "answered", "recategorised", "escalated", "resolved", "closed", "reopened")
-)
+_MOVED_EMAILS = """
+    account.change_decided account.change_incomplete account.corrected account.deactivated account.password_expired
+    account.password_expiring account.reinstated account.revoked account.suspended account.terms_updated
+    credential.expiring credential.lapsed history.decided
+    delegate.access_rests delegate.access_resumed delegate.link_asked delegate.link_decided delegate.link_pending
+    delegate.roster_due registration.approved registration.full_access registration.supervisor_asked
+    review.alert_digest review.due_digest review.quarter_figures
+    ticket.opened ticket.answered ticket.recategorised ticket.escalated ticket.resolved ticket.closed ticket.reopened
+""".split()
+"""The unsent emails that follow an account to its new address.
+
+Secret links, a pharmacy's or the staff's emails, and the notices that could reveal a takeover stay with the old one.
+"""
 _LINK_NOT_VALID = Refuse(
     "link_not_valid",
     "This link is invalid, has expired, has already been used, or was replaced by a newer link. "
@@ -220,6 +230,9 @@ async def change_account_address(context: Context, account: Account, link: SentL
         raise Conflict("This link was just used or replaced by another request.")
     await accounts.set_email(context.tx, account.account_id, link.new_email)
     await _move_tickets(context, account.email, link.new_email)
+    await mail_order.readdress(
+        context.tx, _MOVED_EMAILS, old_address=account.email, new_address=link.new_email, now=context.now
+    )
     await _end_access_of_old_address(context, account)
     template_vars: dict[str, JsonValue] = {"name": account.name, "changed_on": context.today.isoformat()}
     if await sessions.is_pharmacy_contact(context.tx, account.email):
@@ -233,10 +246,9 @@ async def change_account_address(context: Context, account: Account, link: SentL
 
 
 async def _move_tickets(context: Context, old_address: str, new_address: str) -> None:
-    """Move the tickets that are open or can still be reopened, and their unsent emails, to the new address (rule 75)."""
+    """Move the tickets that are open or can still be reopened to the new address (rule 75)."""
     reopenable_since = context.policy.day_begins(context.today - timedelta(days=context.policy.ticket_reopen_days))
     await tickets.change_requester(context.tx, old_address, new_address, ended_since=reopenable_since)
-    await mail_order.readdress(context.tx, _REQUESTER_EMAILS, old_address=old_address, new_address=new_address)
 
 
 async def _end_access_of_old_address(context: Context, account: Account) -> None:

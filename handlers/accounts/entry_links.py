@@ -18,6 +18,7 @@ from handlers.accounts.sessions import (
 from handlers.accounts.signed_in import is_submission_contact
 from handlers.context import HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import format_local_datetime
 from handlers.registry import handles
 from handlers.rights.administrators import is_address_listed
 from handlers.secrets.links import Link, hash_link_secret, new_link
@@ -58,7 +59,15 @@ async def request_link(context: HandlerContext[SessionLinkRequested, Link]) -> D
     has_tickets = await sessions.has_tickets(tx, address)
     is_contact = await is_submission_contact(context, address)
     if has_tickets or is_contact or is_address_listed(address, context.programme.administrators):
-        context.notify("account.entry_link", address, {"link": link.fact, "minutes_valid": policy.reset_minutes})
+        context.notify(
+            "account.entry_link",
+            address,
+            {
+                "link": link.fact,
+                "minutes_valid": policy.reset_minutes,
+                "expires_at_text": format_local_datetime(expires_at, policy),
+            },
+        )
     return DONE
 
 

@@ -21,6 +21,7 @@ from handlers.accounts.passwords import (
 from handlers.accounts.withdrawn_requests import withdraw_request
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.program.dates import format_local_datetime
 from handlers.registry import handles
 from handlers.rights.users import lock_account
 from handlers.secrets.links import Link, matches_secret_hash, new_link
@@ -78,7 +79,12 @@ async def request_reset(context: HandlerContext[AccountPasswordResetRequested, L
         context.notify(
             "account.password_reset",
             owner.email,
-            {"name": _greeting_name(owner), "link": link.fact, "minutes_valid": policy.reset_minutes},
+            {
+                "name": _greeting_name(owner),
+                "link": link.fact,
+                "minutes_valid": policy.reset_minutes,
+                "expires_at_text": format_local_datetime(expires_at, policy),
+            },
         )
     context.publish("account.password_reset_requested", {"account_id": account_id or None})
     return DONE

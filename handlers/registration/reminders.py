@@ -32,8 +32,12 @@ async def _check_incomplete_registration(email: QueuedEmail) -> Variables | With
     if registration is None or not await is_registration_waiting(email.tx, registration_id, email.key["since"]):
         return NO_LONGER_TRUE
     role = email.programme.roles.named(registration.role)
-    missing: list[JsonValue] = [*list_applicant_tasks(await load_progress(email.tx, registration), role)]
-    return {**email.variables, "missing": missing}
+    progress = await load_progress(email.tx, registration)
+    missing: list[JsonValue] = [*list_applicant_tasks(progress, role)]
+    variables = {**email.variables, "missing": missing}
+    if progress.is_supervisor_approved:
+        variables.pop("supervisors", None)  # An empty list would say that nobody can approve.
+    return variables
 
 
 @reminder("registration.supervisor_asked", "delegate.link_asked", "delegate.link_pending")

@@ -31,6 +31,7 @@ from workers.relay._retries import RetryRules
 from workers.relay.address_lines import Email
 from workers.relay.handover_log import HandoverLog
 from workers.relay.mail_batch import Batch
+from workers.relay.outage_log import OutageLog
 from workers.relay.refusals import Refusals, find_mailbox_status
 from workers.relay.rejections import Rejection, is_recheck, reach_verdict
 from workers.relay.throttling import Throttle
@@ -51,11 +52,13 @@ class ResultRecorder:
     retries: RetryRules
     throttle: Throttle
     _refusals: Refusals = field(init=False, default_factory=Refusals)
+    _outage_log: OutageLog = field(init=False, default_factory=OutageLog)
     _failure_log: FailureLog = field(init=False, default_factory=FailureLog)
 
     def record(self, email: Email, sent: SendResult, batch: Batch) -> None:
         """Act on what the transport says about an email."""
         batch.record_result(sent)
+        self._outage_log.record(sent)
         match sent:
             case Accepted():
                 self.throttle.record_acceptance()

@@ -184,6 +184,7 @@ class HandoverLog:
             for marked in group.marks.values():
                 marked.cancel()
         for outcome in group.outcomes:
-            log.info("mail_settled", outbox=outcome.no, state=outcome.state)
+            if outcome.state != "due":  # During an outage, each email is due again every few seconds.
+                log.info("mail_settled", outbox=outcome.no, state=outcome.state)
             self.unsent_log.log_result(outcome.no, outcome.state, outcome.reply)
         return None

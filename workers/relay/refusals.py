@@ -1,9 +1,11 @@
 """Decide whether a mail server's refusal concerns one email or the whole site (all the mail that we send).
 
-Neither the SMTP step nor the text shows this: a daily quota is reported after the content, and a missing permission to relay is
-reported at the recipient. So a *streak* of the same codes for three different recipients counts as site-wide, or for five if the
-recipients themselves are rejected. A site-wide refusal costs an email no attempt, and slows the relay down. Nothing here blames
-an address: ``rejections.py`` gets the refusals that might, and permanent ones whose status blames the address go there directly.
+The SMTP step does not show this: a daily quota is reported after the content, and a missing permission to relay is reported at
+the recipient. A reply that names a sending quota is site-wide at once. Otherwise a *streak* of the same codes for three different
+recipients counts as site-wide, or for five if the recipients themselves are rejected.
+
+A site-wide refusal costs an email no attempt, and slows the relay down. Nothing here blames an address: ``rejections.py`` gets
+the refusals that might, and permanent ones whose status blames the address go there directly.
 
 For example, the content of emails to A and B gets "550 5.7.1", and they are treated as refused. When C gets it too, the refusal
 is site-wide, and A and B become due again. An email that keeps being refused while others are accepted in between is eventually
@@ -27,6 +29,11 @@ _REJECTED_RECIPIENTS_MIN = 5
 _ENHANCED_STATUS = re.compile(r"[45]\.(\d{1,3}\.\d{1,3})\b")
 _SYSTEM = ("3.", "4.5")  # RFC 3463 §3.4, §3.5
 _SYSTEM_OR_POLICY = (*_SYSTEM, "7.")  # RFC 3463 §3.8
+_QUOTA_STATUSES = ("4.5", "1.90")  # Google's and Microsoft's
+_QUOTA_TEXT = re.compile(
+    r"SubmissionQuotaExceeded|\b(daily|hourly|sending|sender|send|relay|outbound) ([\w-]+ ){0,3}(quota|limit)",
+    re.IGNORECASE,
+)
 _CODES_ABOUT_EMAIL = (552, 555)
 """Without a status, these say that the email is too large or has unsupported options."""
 _RECURRENCES_MAX = 3
@@ -101,6 +108,9 @@ class Refusals:
         # The transport sets ``is_about_site`` if the SMTP step or the code already shows that all our emails are affected.
         if isinstance(refusal, Temporary) and refusal.is_about_site:
             return SiteWideRefusal()
+        # A rolling quota accepts an email whenever an old one leaves its window, so it may never cause a streak.
+        if isinstance(refusal, Refused) and _names_quota(refusal):
+            return SiteWideRefusal()
         first_notice = notices[0]
         codes = _read_codes(refusal)
         if is_mailbox_gone(codes.permanent_status, refusal.reply) or self._keeps_recurring(first_notice, refusal):
@@ -172,6 +182,12 @@ def _find_permanent_status(refusal: Refused) -> str | None:
 def _read_codes(refusal: Temporary | Refused) -> _Codes:
     status_match = _ENHANCED_STATUS.match(refusal.reply)
     return _Codes(refusal.code, detail=status_match[1] if status_match else "")
+
+
+def _names_quota(refusal: Refused) -> bool:
+    """Return whether the reply says that the site has sent too many emails. A limit on an email's size is no quota."""
+    names_limit = bool(_QUOTA_TEXT.search(refusal.reply)) and "size" not in refusal.reply.lower()
+    return names_limit or _read_codes(refusal).detail in _QUOTA_STATUSES
 
 
 def _may_concern_address(refusal: Refused) -> bool:

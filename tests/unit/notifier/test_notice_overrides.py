@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import shutil
+from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
@@ -10,7 +11,7 @@ import pytest
 from messages.errors import Misconfigured
 from notifier.address import Sender
 from notifier.catalog import TEMPLATES, load_catalog
-from notifier.render import Renderer
+from notifier.render import Notice, Renderer, build_preview
 
 
 def override(folder: Path, file: str, text: str) -> Path:
@@ -153,3 +154,15 @@ def test_the_error_names_the_notice_with_a_wrong_toml_file(tmp_path: Path, toml:
     override(tmp_path, "account/odd/notice.toml", toml)
     with pytest.raises(Misconfigured, match=r"account\.odd"):
         load_catalog(tmp_path)
+
+
+def test_a_letterhead_is_not_taken_for_the_parts_of_a_combined_email(sender: Sender, tmp_path: Path) -> None:
+    layout = (TEMPLATES / "layout.txt").read_text("utf-8")
+    letterhead = "Department of Health\nhttps://health.example.org\n\n"
+    override(tmp_path, "layout.txt", layout.replace("{% include notice %}", letterhead + "{% include notice %}"))
+    own, standard = Renderer(sender, tmp_path), Renderer(sender)
+    parts = [
+        Notice(name, "bo@example.org", name, own.template(name).sample, datetime(2026, 1, 2, tzinfo=UTC))
+        for name in ("ticket.answered", "ticket.resolved")
+    ]
+    assert build_preview(own.render_all(parts)).text == letterhead + build_preview(standard.render_all(parts)).text
