@@ -41,6 +41,8 @@ def main() -> None:
             case = {"kind": story.kind, "variant": story.variant, "page": found.page, "email": found.email}
             cases.append(case | {"records": [record for _, record in story.sent], "answers": answers})
     _print_figures(verdicts)
+    warned = sum("records_rejected" in json.dumps(answers) for answers in seen["answers"])
+    print(f"{'all: a caution about a record that awaits correction':58}{warned:6,} of {len(patients):5,}")
     _print_kinds(verdicts)
     if given.cases:
         given.cases.write_text("".join(f"{json.dumps(case)}\n" for case in cases))

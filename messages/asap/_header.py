@@ -65,7 +65,7 @@ def _check_creation_time(header: Header, rules: CheckRules) -> Iterator[Finding]
     elif created_on > tomorrow.isoformat():
         yield Finding("F12", "TH05", found="a date after today", expected="today or earlier")
     elif rules.now is not None:
-        made_at = header.made_at(rules.now.tzinfo or UTC, received_at=rules.now)
+        made_at = header.latest_time(rules.now.tzinfo or UTC, received_at=rules.now)
         if made_at is not None and made_at > rules.now + timedelta(minutes=rules.clock_minutes_ahead):
             zone = "UTC" if header.created_time.endswith("Z") else f"the program's local time ({rules.now:%Z})"
             yield Finding("F12.clock", "TH06", expected=zone)

@@ -42,19 +42,11 @@ class Header:
     """Whether this file withdraws an entire earlier file."""
     is_test: bool
 
-    def made_at(self, zone: tzinfo, received_at: datetime | None = None) -> datetime | None:
-        """Return when the transaction was made (TH05, TH06), or None if that cannot be read.
-
-        If the header can mean two times, ``received_at`` selects the later one, unless the file arrived before that time.
-        Without ``received_at``, the date and the time are read in the same zone.
-        """
+    def latest_time(self, zone: tzinfo, received_at: datetime) -> datetime | None:
+        """Return the latest time that TH05 and TH06 can mean and that had passed when the file arrived, or else the earliest."""
         times = self.possible_times(zone)
-        if not times:
-            return None
-        if received_at is None:
-            return times[0]
         past_times = [time for time in times if time <= received_at + _CLOCK_TOLERANCE]
-        return max(past_times, default=min(times))
+        return max(past_times, default=min(times, default=None))
 
     def possible_times(self, zone: tzinfo) -> list[datetime]:
         """Return the times that TH05 and TH06 can mean, beginning with the literal one.
@@ -62,7 +54,7 @@ class Header:
         TH06 is in ``zone``, or in UTC if it ends with Z. Some systems, such as the VA's VistA, combine a time in UTC with the
         local date. While the local date differs from the date in UTC, such a header therefore has a second meaning.
         """
-        literal = self._literal_time(zone)
+        literal = self.made_at(zone)
         if literal is None:
             return []
         if not self.created_time.endswith("Z"):
@@ -70,7 +62,8 @@ class Header:
         days_behind = literal.date() - literal.astimezone(zone).date()
         return [literal, literal + days_behind] if days_behind else [literal]
 
-    def _literal_time(self, zone: tzinfo) -> datetime | None:
+    def made_at(self, zone: tzinfo) -> datetime | None:
+        """Return when the transaction was made (TH05, TH06), or None if that cannot be read."""
         time = self.created_time.removesuffix("Z").ljust(6, "0")
         if not (iso_date(self.created_on) and is_digits(time)):
             return None

@@ -6,12 +6,19 @@ import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NamedTuple
 
-from tests.promises.checks import Promise, alerts, forms, pharmacies, reports, reviews, unchanged
+from tests.promises.checks import Promise, alerts, forms, pharmacies, rejections, reports, reviews, unchanged
 from tests.promises.sight import Sight
 from tests.promises.stories import Step, invent_story
 from tests.promises.world import World
 
-_PROMISES = (*reports.PROMISES, *forms.PROMISES, *reviews.PROMISES, *alerts.PROMISES, *pharmacies.PROMISES)
+_PROMISES = (
+    *reports.PROMISES,
+    *forms.PROMISES,
+    *reviews.PROMISES,
+    *alerts.PROMISES,
+    *pharmacies.PROMISES,
+    *rejections.PROMISES,
+)
 
 
 class Kind(NamedTuple):

@@ -16,10 +16,10 @@ from handlers.dispensing.checks._stored_fill import (
     StoredFill,
     VersionsByKey,
     identify_part,
-    may_correct_quantity_or_date,
     warn_of_active_record,
 )
 from handlers.dispensing.checks._void_values import names_patient, repeats_values
+from handlers.dispensing.checks.differing import may_correct_quantity_or_date
 from handlers.dispensing.checks.register_checks import OUTDATED
 from messages.asap.validation_errors import Finding
 from store.contract import Transaction

@@ -9,6 +9,8 @@ from __future__ import annotations
 
 import unicodedata
 from collections import Counter, defaultdict
+from datetime import date
+from functools import lru_cache
 from typing import Final
 
 from handlers.patients.originals import read_ingredients, read_original
@@ -19,6 +21,8 @@ from store.dispensing.dispensations import Content
 
 MINOR_FIELDS: Final = frozenset({"DSP03", "DSP16"})
 """The date written and the payment type change neither who has a drug nor its dose."""
+CORRECTED_DAYS_MAX: Final = 6
+"""New records of one number that are a week or more apart may be separate fills, because some practices reuse numbers."""
 _DETAILS: Final = ("PAT19", "PAT11", "PAT09", "PRE05", "PRE06", "DSP04", "DSP24")
 """The patient's sex, suffix and middle name, the prescriber's names, the refills authorized, and the treatment type."""
 _ANIMAL_NAME: Final = "PAT23"
@@ -27,6 +31,8 @@ _INGREDIENT_QUANTITY: Final = "CDI04"
 _INGREDIENT_UNIT: Final = "CDI05"
 _WHOLE_FILL: Final = ""
 """This takes the place of an ingredient's product for a field that describes the whole fill."""
+_read_fields: Final = lru_cache(maxsize=8)(read_original)
+"""Each text of a comparison is needed several times."""
 
 
 def list_differing_fields(one: Content, other: Content) -> list[str]:
@@ -56,7 +62,7 @@ def list_ignored_fields(sent: Content, stored: Content) -> list[str]:
 
 
 def _list_differing_details(one: Content, other: Content) -> list[str]:
-    read_one, read_other = read_original(one.original), read_original(other.original)
+    read_one, read_other = _read_fields(one.original), _read_fields(other.original)
     values = {field: (read_one(field), read_other(field)) for field in _DETAILS}
     return [
         field
@@ -66,6 +72,9 @@ def _list_differing_details(one: Content, other: Content) -> list[str]:
 
 
 def _list_differing_amounts(one: Content, other: Content) -> list[str]:
+    if not (one.ingredients and other.ingredients):
+        units = {_read_fields(content.original)(_UNIT) for content in (one, other)} - {""}
+        return [_UNIT] if len(units) > 1 else []
     amounts, other_amounts = _read_amounts(one), _read_amounts(other)
     shared = [place for place in amounts if place in other_amounts]
     return [field for field, product in shared if _contradict(amounts[field, product], other_amounts[field, product])]
@@ -107,6 +116,21 @@ def list_differing_patient_fields(one: Content, other: Content) -> list[str]:
 def _names_other_animal(one: Content, other: Content) -> bool:
     names = [read_original(content.original)(_ANIMAL_NAME) for content in (one, other)]
     return all(names) and is_other_name(*names)
+
+
+def may_be_same_dispensing(one: Content, other: Content) -> bool:
+    """Return whether two records may differ only by a corrected quantity or date filled."""
+    return may_correct_quantity_or_date(one, other) and not list_differing_patient_fields(one, other)
+
+
+def may_correct_quantity_or_date(one: Content, other: Content) -> bool:
+    """Return whether two records may differ by a corrected quantity or date filled, and perhaps by their patient."""
+    days_apart = abs(date.fromisoformat(one.filled_on) - date.fromisoformat(other.filled_on)).days
+    # Some software gives all partial fills the same number.
+    days_max = 0 if one.partial_fill else CORRECTED_DAYS_MAX
+    if one.partial_fill != other.partial_fill or days_apart > days_max:
+        return False
+    return "DSP08" not in list_differing_fields(one, other)
 
 
 def outline_fill(content: Content) -> FillOutline:

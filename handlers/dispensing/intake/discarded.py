@@ -23,6 +23,7 @@ from handlers.dispensing.feedback.delayed_files import find_recipients
 from handlers.dispensing.feedback.failed_files import DISCARDED_CHECK, find_missing_data, open_failed_file
 from handlers.dispensing.intake._overtaking_voids import find_earlier_void
 from handlers.dispensing.intake.contacts import find_voided_pharmacies
+from handlers.patients.originals import read_original
 from handlers.program.policy import Policy
 from handlers.secrets.held_messages import get_file
 from messages.asap.reader import FileReader
@@ -131,7 +132,7 @@ def _add_header(
         return replace(
             submission, salvaged=None, report=replace(submission.report, form="test" if header.is_test else "void")
         )
-    created_at = min(header.made_at(policy.zone, received_at) or received_at, received_at)
+    created_at = min(header.made_at(policy.zone) or received_at, received_at)
     return replace(submission, created_at=format_db_timestamp(created_at), content_digest=reader.content_digest)
 
 
@@ -144,6 +145,8 @@ def _salvage_records(records: Sequence[Record]) -> SalvagedFile:
         quantity = canonical_quantity(f"{record.quantity:f}")
         awaited = AwaitedRecord(prescription_number, record.filled_on.isoformat(), record.status, quantity)
         pharmacy.add(awaited, _outline_record(record))
+        if record.status != "void":
+            pharmacy.readers.append((awaited, read_original(record.model_dump_json(exclude_none=True))))
         if record.status == "revise":
             pharmacy.revision_texts[awaited] = record.model_dump_json(exclude_none=True)
     return SalvagedFile(pharmacies=list(pharmacies.values()), is_complete=True)

@@ -10,6 +10,7 @@ from tests.unit.handlers.bench import HandlerBench, example_programme
 
 NOON = datetime(2026, 6, 15, 16, 0, tzinfo=UTC)
 NINE_PM = NOON + timedelta(hours=9)
+OPEN_ERRORS = "SELECT checks FROM open_errors WHERE corrected_at IS NULL"
 
 
 @pytest.fixture
@@ -24,13 +25,36 @@ async def submit(bench, received_at, transaction, header, status="00", version="
     return await hand_in(bench, file_with_header(transaction, header, dispensing("1", status), version=version))
 
 
-@pytest.mark.parametrize("delay", [timedelta(minutes=-3), timedelta(0), timedelta(hours=11)])
-@pytest.mark.parametrize("header", ["20260615*010000Z", "20260616*010000Z"], ids=["local date", "date in UTC"])
-async def test_an_evening_void_wins_over_the_record_from_noon(bench, header, delay):
+DELAYS = [timedelta(minutes=-3), timedelta(0), timedelta(hours=11)]
+
+
+@pytest.mark.parametrize("delay", DELAYS)
+async def test_an_evening_void_wins_over_the_record_from_noon(bench, delay):
     await submit(bench, NOON, "T1", "20260615*160000Z")
-    report = await submit(bench, NINE_PM + delay, "T2", header, status="02")
+    report = await submit(bench, NINE_PM + delay, "T2", "20260616*010000Z", status="02")
     assert faults(report) == []
     assert await rows(bench.store, "SELECT state FROM dispensations") == [("voided",)]
+
+
+@pytest.mark.parametrize("delay", DELAYS)
+@pytest.mark.parametrize("status", ["01", "02"])
+async def test_a_change_that_may_have_the_local_date_is_not_applied_but_awaited(bench, delay, status):
+    await submit(bench, NOON, "T0", "20260613*160000Z")
+    await submit(bench, NOON, "T1", "20260615*160000Z", status="01")
+    change = dispensing("1", status, DSP10="30")
+    bench.now = NINE_PM + delay
+    assert faults(await hand_in(bench, file_with_header("T2", "20260615*010000Z", change))) == [("R33", "warning", "1")]
+    assert await rows(bench.store, "SELECT state, days_supply FROM dispensations") == [("active", 10)]
+    assert await rows(bench.store, OPEN_ERRORS) == [("R33",)]
+    bench.now = NOON + timedelta(days=1)
+    await hand_in(bench, file_with_header("T3", "20260616*160000Z", change))
+    assert await rows(bench.store, OPEN_ERRORS) == []
+
+
+async def test_a_change_that_is_outdated_in_both_readings_is_not_awaited(bench):
+    await submit(bench, NOON, "T1", "20260615*160000Z")
+    assert faults(await submit(bench, NINE_PM, "T2", "20260614*010000Z", status="02")) == [("R33", "warning", "1")]
+    assert await rows(bench.store, OPEN_ERRORS) == []
 
 
 async def test_a_delayed_file_from_the_evening_before_does_not_undo_a_void(bench):

@@ -156,4 +156,4 @@ async def test_a_reminder_says_if_it_omits_records(bench: HandlerBench, rejected
     for part in (preview.text, preview.html):
         text = " ".join(part.split())
         assert f"faults.csv lists {listed}." in text
-        assert ("may not name every rejected record" in text) == (listed < rejected)
+        assert ("may not name every record" in text) == (listed < rejected)

@@ -8,12 +8,13 @@ from itertools import chain
 
 from handlers.context import AnyContext
 from handlers.dispensing.checks.comparison import SentRecord
-from handlers.dispensing.feedback.last_words import Goal, find_goals
-from handlers.dispensing.feedback.waiting_reports import AwaitedFill, warn_reports
+from handlers.dispensing.feedback.last_words import Goal, find_goals, read_valid_values
+from handlers.dispensing.feedback.waiting_reports import warn_reports
 from messages.dispensation import DispensationRecordSubmitted
 from store.contract import Transaction
 from store.dispensing import submissions
 from store.dispensing.awaited_changes import Change, build_awaited_change
+from store.dispensing.error_subjects import AwaitedFill
 from store.dispensing.order import MessageStamp
 from store.dispensing.submissions import OpenError, StoredRecord
 
@@ -50,7 +51,8 @@ async def open_errors(
     for error in errors:
         records = matching[error.key]
         on_file = [record for record in records if record.said_at <= created_at]
-        status, patient, replaced, is_gone = goals.get(error, Goal(error.awaited.status, error.outline))
+        goal = goals.get(error) or Goal(error.awaited.status, read_valid_values(error.text, error.invalid_fields))
+        status, wanted, replaced, is_gone = goal
         known_quantities = chain((record.quantity for record in on_file), sent_quantities[error.key])
         awaited = build_awaited_change(
             status,
@@ -61,7 +63,7 @@ async def open_errors(
         if not any(map(awaited.is_settled_by, _list_newer_changes(records, created_at))):
             opened.append(error._replace(awaited=awaited, replaced=replaced))
             if error.sent_under not in foreign_numbers:
-                fills.append(AwaitedFill(*error.key[:3], patient))
+                fills.append((AwaitedFill(error.dispenser, error.prescription_number, error.filled_on), wanted))
     await submissions.store_errors(
         context.tx,
         opened,

@@ -1,0 +1,60 @@
+"""Warn a clinical reader that a pharmacy's record about the patient has not taken effect (rules 47, 93)."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+
+from handlers.dispensing.feedback.waiting_reports import find_by_patient, find_by_prescription
+from handlers.history.contents.pharmacies import load_owners
+from handlers.history.contents.supplies import Dispensed
+from handlers.patients.keys import Person
+from handlers.program.policy import Policy
+from handlers.reviews.treatments import add_days
+from messages.history import Period
+from messages.history_report import Caution
+from store.contract import Transaction
+from store.dispensing import pharmacy_numbers
+
+
+async def warn_of_rejected_records(
+    tx: Transaction, patients: Iterable[Person], fills: Sequence[Dispensed], period: Period, policy: Policy
+) -> tuple[Caution, ...]:
+    """Return the caution, if an awaited record could affect the period. ``fills`` include those from before it."""
+    awaited = [
+        *await find_by_patient(tx, patients),
+        *await find_by_prescription(tx, [fill.record.key for fill in fills]),
+    ]
+    first_day, last_day = period.from_on.isoformat(), period.to_on.isoformat()
+    # An earlier fill counts among the prescribers and pharmacies of the period's first days, or its supply may last.
+    window_start = add_days(first_day, -policy.alert_window_days)
+    lasting_days = {fill.record.filled_on for fill in fills if fill.supply.ends_on >= period.from_on}
+    numbers = {
+        one.dispenser
+        for one in awaited
+        if one.filled_on <= last_day
+        and (
+            not one.filled_on
+            or one.filled_on >= window_start
+            or one.ends_on >= first_day
+            or one.filled_on in lasting_days
+        )
+    }
+    if not numbers:
+        return ()
+    names = await _name_pharmacies(tx, numbers, [fill for fill in fills if fill.record.filled_on >= first_day])
+    text = (
+        f"A record for this patient from {names} has not been accepted, and is awaiting correction. "
+        "A fill may be missing or incorrect. Please verify with the patient or the pharmacy."
+    )
+    return (Caution(code="records_rejected", text=text),)
+
+
+async def _name_pharmacies(tx: Transaction, numbers: set[str], shown: Sequence[Dispensed]) -> str:
+    """Name only the pharmacies of fills that the report shows. Another one may be a namesake's, or a treatment program."""
+    register, _ = await load_owners(tx, shown)
+    shown_names = {entry.dispenser: entry.name for entry in register.values()}
+    entries = await pharmacy_numbers.load_entries(tx, numbers)
+    names = {shown_names.get(entries[number].dispenser) if number in entries else None for number in numbers}
+    known = sorted(filter(None, names))
+    unnamed = ["another pharmacy" if known else "a pharmacy"] if None in names else []
+    return " and ".join(known + unnamed)
