@@ -2,8 +2,10 @@
 
 import pytest
 
+from messages.dispensation import DispensationFileSubmitted
 from messages.history import Animal
 from tests.clinical import products as p
+from tests.helpers.fill_extracts import asap, fill
 from tests.helpers.people import PRESCRIBER, open_account
 from workers.patient_report.page import report_page, report_summary
 
@@ -30,3 +32,11 @@ async def test_each_fill_names_its_animal(clinic):
     assert [words for words in ("Also reported as", "overlapping", "early") if words in summary] == []
     for form in (summary, report_page(report).partition("Prescription history")[2]):
         assert (" for Tom" in form, " for Rex" in form) == (True, True)
+
+
+@pytest.mark.parametrize(("fields", "is_warned"), [({}, True), ({"PAT20": "02", "PAT23": "Rex"}, False)])
+async def test_a_file_gets_a_warning_for_a_veterinarians_human_patient(clinic, fields, is_warned):
+    await open_account(clinic.office.store, f"colleague{clinic.no}", role="Veterinarian", dea=clinic._dea(1))
+    record = fill(f"V{clinic.no}", PRE02=clinic._dea(1), PAT07=clinic.patient["last_name"], **fields)
+    outcome = await clinic.office.send(DispensationFileSubmitted(body=asap(record)), sender=f"vet{clinic.no}")
+    assert ("is a veterinarian" in str(outcome.result)) == is_warned

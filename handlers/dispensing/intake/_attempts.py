@@ -19,7 +19,11 @@ from pydantic import JsonValue
 from handlers.context import AnyContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.parsing import ParsedSubmission
-from handlers.dispensing.checks.register_checks import PharmacyRegistration, load_checks_and_registrations
+from handlers.dispensing.checks.register_checks import (
+    PharmacyRegistration,
+    load_checks_and_registrations,
+    name_prescriber,
+)
 from handlers.dispensing.feedback.report_emails import mail_reports
 from handlers.dispensing.feedback.reports import build_outcome, build_result
 from handlers.dispensing.intake._file_voids import load_finished_void_report
@@ -82,7 +86,10 @@ async def check_attempt(
         # A resent submission keeps the creation time of its first attempt, so that it undoes no correction made since.
         submission = await backdate_to_first_attempt(context, submission, contact)
     products = _collect_products(submission)
-    register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
+    prescribers = {name_prescriber(content) for run in submission.runs for content in run.contents}
+    register_checks, registrations = await load_checks_and_registrations(
+        context, submission.pharmacies, products, prescribers
+    )
     registrations = resent.settled.blank_settled(registrations)
     checked = CheckedSubmission(submission, register_checks, registrations)
     checked.note_differences(resent.differences)  # This warns of settled records that were revised or voided since.

@@ -119,6 +119,7 @@ KINDS = {
     "import.comparison": SENDER,
     "import.fills": SENDER,
     "import.withdrawal": SENDER,
+    "import.fills_finished": SENDER,
     "import.invitations": SENDER,
     "import.licenses": SENDER,
     "import.licenses_finished": SENDER,
