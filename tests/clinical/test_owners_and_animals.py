@@ -17,6 +17,7 @@ pytestmark = pytest.mark.asyncio(loop_scope="module")
 async def test_a_veterinarians_prescription_for_a_person_must_be_verified(clinic, role, species):
     await open_account(clinic.office.store, f"colleague{clinic.no}", role=role, dea=clinic._dea(1))
     await clinic.fill(p.OXYCODONE_5, 30, 10, -2, prescriber=1, patient={"species": species})
+    assert ("is a veterinarian" in str(clinic.last_answer)) == (role == "Veterinarian")
     assert ("Verify patient" in report_summary(await clinic.report())) == (role == "Veterinarian")
 
 
