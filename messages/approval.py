@@ -131,11 +131,20 @@ class ListedPerson(Part):
 
 
 class ApprovalAgencyListReceived(Message):
-    """Records an agency's new roster of staff who are authorized to apply for access (rule 8)."""
+    """Records an agency's new roster of staff who are authorized to apply for access (rule 8).
+
+    It replaces the roster of the agency with this name, regardless of case and punctuation. Set ``is_new`` to true to get an
+    error instead.
+    """
 
     about = "agency"
     rights = allow(administrator="administrator")
-    refusals = codes("in_the_future", "not_an_administrator", "superseded")
+    refusals = codes(
+        "in_the_future",
+        "not_an_administrator",
+        "superseded",
+        agency_exists=("An agency with this name already has a roster.", "To replace that roster, omit `is_new`."),
+    )
     events = publishes("approval.agency_list_received")
     returns = StoredAgencyList
 
@@ -145,6 +154,7 @@ class ApprovalAgencyListReceived(Message):
     sent_on: Day
     persons: Annotated[tuple[ListedPerson, ...], Items(2000)]
     administrator: Email
+    is_new: bool | None = None
 
 
 class DoneTask(Part):

@@ -166,7 +166,7 @@ class HistoryRequested(Message):
         "account_not_active", "field_missing", "no_active_case", "no_name", "no_queries", "no_reply_to",
         "not_a_birth_date", "not_a_delegate", "not_answered", "not_linked", "not_valid", "period_not_possible",
         "report_erased", "report_key_missing", "request_exists", "session_over", "supervisor_missing", "too_many",
-        "too_many_fills", "too_old", "training_missing",
+        "too_many_fills", "too_old", "training_missing", "eligibility_unconfirmed",
         terms_not_accepted=(
             "The user of an EHR launch has not accepted the current terms of use.",
             "Show the terms, send `account.terms_accepted`, and search again with a new message ID.",
@@ -205,7 +205,7 @@ class HistoryPersonChosen(Message):
     refusals = codes(
         "account_not_active", "list_expired", "no_active_case", "no_queries", "not_a_delegate", "not_approved",
         "not_linked", "not_listed", "not_valid", "one_person_only", "person_and_animal", "request_unknown",
-        "session_over", "supervisor_missing", "too_many_fills", "too_old", "training_missing",
+        "session_over", "supervisor_missing", "too_many_fills", "too_old", "training_missing", "eligibility_unconfirmed",
     )  # fmt: skip
     events = publishes("conduct.reported")
     refuses_with = DisallowedQuery
@@ -258,7 +258,7 @@ class HistoryReportCollected(Message):
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_approved", "not_linked", "not_valid",
         "report_erased", "report_key_missing", "report_unknown", "request_unknown", "supervisor_missing",
-        "too_many_fills", "too_old", "training_missing", "treatment_program",
+        "too_many_fills", "too_old", "training_missing", "treatment_program", "eligibility_unconfirmed",
     )  # fmt: skip
     events = publishes("conduct.reported")
     refuses_with = DisallowedQuery
@@ -341,7 +341,7 @@ class HistoryReportReopened(Message):
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_answered", "not_approved",
         "not_linked", "not_valid", "report_erased", "report_key_missing", "report_unknown", "request_unknown",
-        "supervisor_missing", "too_old", "training_missing", "treatment_program",
+        "supervisor_missing", "too_old", "training_missing", "treatment_program", "eligibility_unconfirmed",
     )  # fmt: skip
     events = publishes("conduct.reported")
     refuses_with = DisallowedQuery

@@ -52,7 +52,7 @@ class ReviewRequested(Message):
     rights = allow(requester="record_reader", is_query=True)
     refusals = codes(
         "account_not_active", "no_active_case", "no_queries", "not_a_delegate", "not_linked", "supervisor_missing",
-        "told_apart", "too_old", "training_missing",
+        "told_apart", "too_old", "training_missing", "eligibility_unconfirmed",
     )  # fmt: skip
     events = publishes("conduct.reported")
     returns = OnePatient

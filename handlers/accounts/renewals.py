@@ -8,7 +8,7 @@ from typing import Final
 
 from handlers.accounts._status_merge import is_lapse
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, end_suspension, record_account_change
-from handlers.accounts.validity import compute_day_after
+from handlers.accounts.validity import ACTIVE_STATUSES, compute_day_after, compute_expiration_date
 from handlers.context import HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import handles
@@ -58,6 +58,11 @@ def _check_expiration_date(expires_on: date, today: date) -> None:
 
 async def _store_renewal(context: HandlerContext[AccountRenewalRecorded], number: str) -> None:
     previous = await credentials.csp_status(context.tx, number)
+    if previous and previous.status in ACTIVE_STATUSES and previous.lapses_on != date.max:
+        expires_on = compute_expiration_date(previous.lapses_on, previous.source)
+        if context.message.expires_on < expires_on:
+            text = f"A renewal cannot shorten the registration, which expires on {format_date(expires_on)}."
+            raise Refuse("not_valid", text, field="expires_on")
     lapses_on = compute_day_after(context.message.expires_on)
     is_stored = await credentials.record_renewal(
         context.tx, number, lapses_on=lapses_on, today=context.received_on, seq=context.seq

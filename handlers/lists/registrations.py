@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Sequence
+from datetime import date
 from typing import get_args
 
 from handlers.context import AnyContext
@@ -18,7 +19,8 @@ from handlers.registration.states import (
 )
 from handlers.registration.transitions import get_requested_role, load_progress, load_registration_expiry
 from messages.list import AskedSupervisor, ListedDocument, ListedRegistration, ListRequested, Question
-from messages.lists.registrations import Need
+from messages.lists.registrations import FormWarning, Need
+from messages.values.date_display import format_date
 from store.accounts import delegates
 from store.contract import Row, Transaction
 from store.registration import agencies, documents
@@ -79,6 +81,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
         if is_for_administrator:
             warnings = [warning async for warning in find_form_warnings(context, application)]
             warnings += warn_of_missing_npi(role, application.applicant.npi)
+            warnings += await _warn_of_replaced_identity(tx, application)
 
     # Fields that are not passed here come from the columns of ``row``. ``missing`` has only the texts of ``needs``.
     return row_to_model(
@@ -98,6 +101,18 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
         documents=await _list_documents(tx, registration_id, is_for_administrator=is_for_administrator),
         questions=await _list_questions(tx, registration_id),
     )
+
+
+async def _warn_of_replaced_identity(tx: Transaction, application: stored.Registration) -> list[FormWarning]:
+    """Return a warning with the old value of each name or birth date that was changed after its verification (rule 4)."""
+    replaced = await stored.get_replaced_identity(tx, application.registration_id)
+    warnings = []
+    for name, value in replaced.model_dump(exclude_none=True).items() if replaced else ():
+        if str(value).casefold() != str(getattr(application.applicant, name)).casefold():
+            old_value = format_date(value) if isinstance(value, date) else value
+            text = f"The applicant changed this value after it was verified. It was “{old_value}”."
+            warnings.append(FormWarning(field=name, code="not_valid", text=text))
+    return warnings
 
 
 async def _list_supervisors(tx: Transaction, registration_id: str) -> list[AskedSupervisor]:

@@ -25,11 +25,14 @@ async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived])
     message = context.message
     if message.sent_on > context.today:
         raise Refuse("in_the_future", "The date on which the list was sent cannot be in the future.", field="sent_on")
-    current_list_date = await agencies.get_list_date(context.tx, message.agency)
-    if current_list_date is not None and message.sent_on < current_list_date:
+    current = await agencies.get_current_list(context.tx, message.agency)
+    if current and message.is_new:
+        raise Refuse("agency_exists", "This agency already has a roster.", field="agency")
+    if current and message.sent_on.isoformat() < current.sent_on:
         raise Refuse("superseded", "The agency has already sent a more recent list.", field="sent_on")
     await agencies.replace_list(context.tx, message, now=context.now, seq=context.seq)
-    async for page in registrations.pending_on_list(context.tx, agencies.normalise_agency(message.agency)):
+    agency_key = await agencies.find_stored_key(context.tx, message.agency)
+    async for page in registrations.pending_on_list(context.tx, agency_key):
         for registration_id in page:
             registration = await registrations.get(context.tx, registration_id)
             if registration is not None:

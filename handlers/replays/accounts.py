@@ -112,7 +112,7 @@ async def _declare_eligibility(context: HandlerContext[AccountEligibilityKept]) 
     if agency := await agencies.find_dropping_agency(
         context.tx, account.email, listed_roles=listed_roles, calendar=calendar
     ):
-        yield Decision.precondition(Subject("any agency roster", agencies.normalise_agency(agency)))
+        yield Decision.precondition(Subject("any agency roster", await agencies.find_stored_key(context.tx, agency)))
 
 
 @decides(AccountCorrected)

@@ -62,7 +62,7 @@ async def _declare_administrator_decided(
 async def _declare_agency_roster(context: HandlerContext[ApprovalAgencyListReceived]) -> AsyncIterator[Decision]:
     # The handler orders the rosters of different days.
     message = context.message
-    agency_key = agencies.normalise_agency(message.agency)
+    agency_key = await agencies.find_stored_key(context.tx, message.agency)
     yield Decision(Subject("agency roster", agency_key, message.sent_on.isoformat()))
     # An earlier decision to keep an account open was made without knowing this roster.
     yield Decision.unconditional(Subject("any agency roster", agency_key))

@@ -91,6 +91,7 @@ async def check_record_reader(context: AnyContext, account_id: str, field: str) 
     if actor.role.queries == "with_case" and not await _has_active_case(context, actor, context.message.case_number):
         text = "A law enforcement request requires the number of one of your own active cases (rule 24)."
         raise Refuse("no_active_case", text)
+    await _check_roster(context, account_id)
 
 
 async def _has_active_case(context: AnyContext, actor: Actor, number: str | None) -> bool:
@@ -110,12 +111,30 @@ async def check_history_reader(context: AnyContext, account_id: str, _: str) -> 
     lacks_date_of_death = report_access == "examiner" and not getattr(context.message, "date_of_death", None)
     if case_number and not lacks_date_of_death:
         await check_open_case(context, actor, report_access, case_number)
+    if report_access == "examiner":  # An investigator's request returns no report yet.
+        await _check_roster(context, account_id)
 
 
 async def check_request_reader(context: AnyContext, account_id: str, field: str) -> None:
     """Refuse a user who has lost the link or case behind an earlier request. The handler refuses other users' requests."""
     await require_active_account(context, account_id, field=field)
     await check_earlier_request(context, account_id, context.message.request_id)
+    await _check_roster(context, account_id)
+
+
+async def _check_roster(context: AnyContext, account_id: str) -> None:
+    """Refuse a user who is missing from the agency's roster, until an administrator has decided about that (rule 8)."""
+    account = await require_active_account(context, account_id, field="requester")
+    listed_roles = context.programme.roles.needing_agency_list()
+    if account.role not in listed_roles:
+        return
+    calendar = agencies.Calendar(context.policy.first_day, context.today)
+    if await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar):
+        text = (
+            "You are not on your agency's current roster. You can retrieve reports again once the program office has "
+            "confirmed your eligibility (rule 8)."
+        )
+        raise Refuse("eligibility_unconfirmed", text)
 
 
 async def check_earlier_request(context: AnyContext, account_id: str, request_id: str) -> None:

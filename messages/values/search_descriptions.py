@@ -6,6 +6,7 @@ from typing import Final
 
 REFUSAL_DESCRIPTIONS: Final = {
     "account_not_active": "searched without an active account",
+    "eligibility_unconfirmed": "requested a report while missing from their agency's roster",
     "field_missing": "sent an incomplete request",
     "no_active_case": "searched without an open case",
     "no_name": "searched with an invalid name",

@@ -85,6 +85,11 @@ async def request_link(tx: Transaction, delegate_id: str, supervisor_id: str, *,
     return await tx.run("delegates.ask", **ids, asked_at=format_db_timestamp(now)) == 1
 
 
+async def reopen_approvals(tx: Transaction, delegate_id: str, *, now: datetime) -> bool:
+    """Turn a delegate's approved links back into requests. Return whether there were any."""
+    return await tx.run("delegates.ask_again", delegate_id=delegate_id, asked_at=format_db_timestamp(now)) > 0
+
+
 async def count_past_requests(tx: Transaction, delegate_id: str, supervisor_id: str) -> int:
     """Return how often a delegate has asked a supervisor, or 0 if their link is requested or approved now."""
     row = await tx.row("delegates.past_requests", delegate_id=delegate_id, supervisor_id=supervisor_id)

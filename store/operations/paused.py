@@ -25,6 +25,11 @@ class Pause:
     paused_by: str
     why: str
 
+    @property
+    def id(self) -> str:
+        """Return a word that tells this pause from any other, even of the same component."""
+        return f"{self.part}/{format_db_timestamp(self.since_at)}"
+
 
 async def pauses(tx: Transaction) -> Sequence[Pause]:
     """Return the paused components, the longest paused first."""

@@ -20,7 +20,7 @@ class ListEntry(NamedTuple):
     dropped_on: str | None
     """None while the address is on the agency's current list."""
     is_reviewed: bool
-    """Whether an administrator has kept the account open since the drop."""
+    """Whether an administrator has kept the account open since the agency's last list."""
 
 
 class CurrentList(NamedTuple):
@@ -28,6 +28,8 @@ class CurrentList(NamedTuple):
 
     agency: str
     sent_on: str
+    stored_keys: tuple[str, ...]
+    """The agency's key in the database. There are several if its name was once stored with different punctuation."""
 
 
 class Drop(NamedTuple):
@@ -55,15 +57,11 @@ def find_unreviewed_drop(user: AgencyUser, lists: Mapping[str, CurrentList]) -> 
     """Return the list that puts an account's eligibility in question. There is none while any current list has its holder."""
     if any(entry.dropped_on is None for entry in user.entries):
         return None
-    # Only each agency's last drop counts, because a list that replaces a person's address drops the former one.
-    last_drops = _find_last_drops(user.entries)
-    unreviewed = [
-        Drop(last_drops[entry.agency_key], entry.agency_key)
-        for entry in user.entries
-        if entry.dropped_on == last_drops[entry.agency_key] and not entry.is_reviewed
-    ]
-    if unreviewed:
-        return max(unreviewed)
+    # Only the last drop counts, because an earlier one is that of a former address or a former agency.
+    last_dropped_on = max((entry.dropped_on or "" for entry in user.entries), default="")
+    for entry in sorted(user.entries, reverse=True):
+        if entry.dropped_on == last_dropped_on and not entry.is_reviewed:
+            return Drop(last_dropped_on, entry.agency_key)
     return Drop(lists[user.agency_key].sent_on, user.agency_key) if is_omitted(user, lists) else None
 
 

@@ -48,9 +48,9 @@ async def record_decision(tx: Transaction, message: ApprovalDocumentJudged, *, n
     return await tx.run("documents.judge", **values) == 1
 
 
-async def reopen_identity_documents(tx: Transaction, registration_id: str) -> None:
-    """Take back the acceptance of the identity documents, because the form now names another person."""
-    await tx.run("documents.judge_again", registration_id=registration_id)
+async def reopen_identity_documents(tx: Transaction, registration_id: str) -> bool:
+    """Take back the acceptance of the identity documents. Return whether any was accepted."""
+    return await tx.run("documents.judge_again", registration_id=registration_id) > 0
 
 
 async def latest(tx: Transaction, registration_id: str) -> Mapping[str, Document]:

@@ -191,6 +191,22 @@ async def pending_on_list(tx: Transaction, agency_key: str, *, page: int = 500) 
         yield [row["registration_id"] for row in rows]
 
 
+async def store_replaced_identity(tx: Transaction, registration: Registration) -> None:
+    """Keep the name and birth date that were verified, because the applicant is replacing them (rule 4)."""
+    identity = registration.applicant.model_dump_json(include={"first_name", "last_name", "date_of_birth"})
+    await tx.run(
+        "registrations.store_replaced_identity",
+        registration_id=registration.registration_id,
+        replaced_identity=identity,
+    )
+
+
+async def get_replaced_identity(tx: Transaction, registration_id: str) -> Applicant | None:
+    """Return a form with only the name and birth date that the applicant last replaced after they were verified."""
+    row = await tx.row("registrations.replaced_identity", registration_id=registration_id)
+    return None if row is None else Applicant.model_validate_json(row["replaced_identity"])
+
+
 async def add_question(tx: Transaction, registration_id: str, question: str, *, by: str, now: datetime) -> None:
     """Store an administrator's question. The registration waits for the answer (rule 6)."""
     await tx.run(

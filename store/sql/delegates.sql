@@ -7,6 +7,10 @@ SET state = 'asked', asked_at = excluded.asked_at, decided_at = NULL, reason = N
     request_count = delegate_links.request_count + 1
 WHERE delegate_links.state IN ('refused', 'ended')
 
+-- name: ask_again
+UPDATE delegate_links SET state = 'asked', asked_at = :asked_at, decided_at = NULL, reason = NULL
+WHERE delegate_id = :delegate_id AND state || '' = 'approved'
+
 -- name: past_requests
 SELECT request_count FROM delegate_links
 WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state || '' IN ('refused', 'ended')

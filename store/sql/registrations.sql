@@ -64,6 +64,12 @@ SELECT registrations.no, registration_id FROM registrations
 JOIN agency_persons ON agency_persons.email_key = registrations.email_key AND agency_key = :agency_key
 WHERE decided_at IS NULL AND registrations.no > :after_no ORDER BY registrations.no LIMIT :most
 
+-- name: store_replaced_identity
+UPDATE registrations SET replaced_identity = :replaced_identity WHERE registration_id = :registration_id
+
+-- name: replaced_identity
+SELECT replaced_identity FROM registrations WHERE registration_id = :registration_id AND replaced_identity IS NOT NULL
+
 -- name: ask
 INSERT INTO registration_questions (registration_id, asked_by, question, asked_at)
 VALUES (:registration_id, :asked_by, :question, :asked_at)

@@ -296,7 +296,7 @@ class Cast:
         self.imported_on: date | None = None
         self.is_roster_overdue = False
         """Whether the agency has had its 30 days to send the imported officers' first roster."""
-        self._had_roster = False
+        self._roster_date: date | None = None
         self.pharmacies = {"Fay": _make_pharmacy("Elm", 1, self.fay), "Gus": _make_pharmacy("Oak", 2, self.gus)}
         """The pharmacy at which each pharmacist works."""
         self.complaints: dict[str, bool] = {}
@@ -360,12 +360,12 @@ class Cast:
         """Apply what follows from the decisions so far, and from today's date."""
         self.imported_on = self.imported_on or today
         self.is_roster_overdue = (today - self.imported_on).days >= 30
-        is_first_roster = self.roster.value is not None and not self._had_roster
-        self._had_roster = self.roster.value is not None
+        roster_date = self.roster.value and self.roster.value.sent_on
+        is_newer_roster, self._roster_date = roster_date != self._roster_date, roster_date
         for account in self.accounts:
             self._follow_move(account)
             account.update(today)
-            if is_first_roster or not self._is_missing_from_roster(account):
+            if is_newer_roster or not self._is_missing_from_roster(account):
                 account.is_kept_without_roster.value = False
             if self.has_left_roster(account):  # A confirmation from before this roster is no answer to it.
                 account.is_kept_without_roster.no = max(account.is_kept_without_roster.no, self.roster.no)

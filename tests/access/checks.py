@@ -13,7 +13,7 @@ from messages.history import HistoryReportReopened, HistoryRequested
 from messages.message import Message
 from tests.access import exceptions
 from tests.access.bans import check_bans
-from tests.access.cast import CASE_NUMBER, PATIENT, Account, Pharmacy
+from tests.access.cast import CASE_NUMBER, PATIENT, POLICE, Account, Pharmacy
 from tests.access.email_checks import check_assurances, check_last_emails, check_links
 from tests.access.story import Story, Subjects
 from tests.access.waits import check_waits
@@ -161,10 +161,13 @@ def _probe_patients(story: Story, account: Account) -> Iterator[Probe]:
         reasons.append("the training is missing")
     if account.work == "officer" and not account.has_case.value:
         reasons.append("no case is open")
+    if account.role.value != POLICE and story.cast.has_left_roster(account):  # An examiner's search returns a report.
+        reasons.append("the roster lacks the user")
     if account.work != "delegate":
         yield Probe(account, "search", reasons, HistoryRequested, write_search(account, "probe", _NEW_PATIENT))
     if report := account.report:
         reasons = [*reasons, "the access to it has ended"] if report.has_ended else reasons
+        reasons = [*reasons, "the roster lacks the user"] if story.cast.has_left_roster(account) else reasons
         fields = {"request_id": report.request_id, "requester": account.account_id, "reason": "A second look"}
         yield Probe(account, f"open the report {report.request_id}", reasons, HistoryReportReopened, fields)
 

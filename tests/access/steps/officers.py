@@ -62,7 +62,8 @@ def _needs_report(story: Story, account: Account) -> bool:
     if account.report and not account.report.has_ended:
         return False
     if account.work == "officer":
-        return account.is_active and account.has_case.value and account.is_trained.value
+        is_eligible = account.is_trained.value and not story.cast.has_left_roster(account)
+        return account.is_active and account.has_case.value and is_eligible
     return account.is_active and account.work != "delegate"
 
 

@@ -211,3 +211,9 @@ async def test_a_renewal_that_cannot_be_right_is_rejected(bench):
     assert await renew(bench, expires_on=EXPIRES) == await renew(bench, expires_on=date(2039, 2, 28)) == "not_valid"
     await bench.send(AccountDeactivated(account_id="kim", administrator=ADMINISTRATOR, ground="on_request"))
     assert await renew(bench) == "not_possible"
+
+
+@pytest.mark.parametrize(("days", "outcome"), [(-1, "not_valid"), (0, "active"), (1, "active")])
+async def test_a_renewal_cannot_shorten_a_registration(bench, days, outcome):
+    await load(bench, -100)
+    assert await renew(bench, expires_on=day(days)) == outcome

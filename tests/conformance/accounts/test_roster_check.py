@@ -125,8 +125,64 @@ async def test_a_listed_colleague_shows_which_roster_omits_an_officer_unless_she
     assert await tasks(bench) == omitted
     if omitted:
         await keep(bench)
-        await send_roster(bench, "max")
         assert await tasks(bench) == []
+        await send_roster(bench, "max")
+        assert await tasks(bench) == ["JO"]
+
+
+@pytest.mark.parametrize(
+    ("agency", "roster", "omitted"),
+    [
+        ("Avon PD", "Avon Police Department", ["JO"]),
+        ("Avon P.D.", "Town of Avon Police", ["JO"]),
+        ("New Haven Police", "New Britain Police", []),
+        ("State Police Troop A", "State Police Troop B", []),
+        ("Avon Police", "Avon Fire Marshal", []),
+    ],
+)
+async def test_a_colleague_s_transfer_puts_nobody_off_another_agency_s_roster(bench, agency, roster, omitted):
+    for name in ("JO", "MAX"):
+        await import_user(bench, name, agency=agency)
+    await send_roster(bench, "max", agency=roster)
+    assert await tasks(bench) == omitted
+
+
+@pytest.mark.parametrize("spelling", ["St. Mary’s Sheriff", "ST MARYS SHERIFF", "St. Mary's - Sheriff"])
+async def test_punctuation_makes_no_second_agency(bench, spelling):
+    await import_user(bench)
+    await send_roster(bench, "jo", agency="St. Mary's Sheriff")
+    as_new = agency_list(agency=spelling, sent_on=bench.today).model_copy(update={"is_new": True})
+    assert (await bench.send(as_new)).code == "agency_exists"
+    assert await bench.store.read(lambda tx: agencies.is_listed(tx, spelling, address("jo")))
+    await send_roster(bench, agency=spelling)
+    assert await tasks(bench) == ["JO"]
+    await keep(bench)
+    assert await tasks(bench) == []
+
+
+async def test_a_roster_also_replaces_one_that_an_earlier_release_stored_with_other_punctuation(bench):
+    await import_user(bench)
+    await send_roster(bench, "jo", agency="Twin")
+    for table in ("agency_lists", "agency_persons"):
+        await change(bench.store, f"UPDATE {table} SET agency_key = 'example-police'")
+    await send_roster(bench, "max", agency="Twin")
+    for table in ("agency_lists", "agency_persons"):
+        await change(bench.store, f"UPDATE {table} SET agency_key = 'example police' WHERE agency_key = 'twin'")
+    await send_roster(bench, "max")
+    assert await tasks(bench) == ["JO"]
+
+
+async def test_only_a_newer_roster_of_the_last_agency_reopens_a_decision(bench):
+    await import_user(bench)
+    for agency in ("Example Police", "Other Police"):
+        await send_roster(bench, "jo", agency=agency)
+        await send_roster(bench, agency=agency)
+    await keep(bench)
+    await bench.send(agency_list(address("max"), agency="Other Police", sent_on=bench.today))
+    await send_roster(bench)
+    assert await tasks(bench) == []
+    await send_roster(bench, agency="Other Police")
+    assert await listed(bench, NOT_ON_ROSTER) == ["JO: not on the roster dated June 21, 2026 (Other Police)"]
 
 
 @pytest.mark.parametrize(("days_to_go_live", "ending"), [(None, "kept"), (-100, "listed"), (20, "closed")])
@@ -154,8 +210,9 @@ async def test_a_decision_without_a_roster_is_no_answer_to_the_first_one(bench, 
     await send_roster(bench, "max")
     assert await tasks(bench) == ["JO"]
     await keep(bench)
+    assert await tasks(bench) == []
     await send_roster(bench)
-    assert await tasks(bench) == ["MAX"]
+    assert await tasks(bench) == ["JO", "MAX"]
 
 
 @pytest.mark.parametrize("listed_as", ["jo", "second", "third"])
@@ -172,7 +229,7 @@ async def test_any_of_an_officer_s_addresses_counts_until_the_roster_drops_it(be
 
 
 @pytest.mark.parametrize("was_listed", [True, False])
-async def test_a_decision_ends_the_task_until_the_next_drop_and_a_new_address_changes_nothing(bench, was_listed):
+async def test_a_decision_ends_the_task_until_the_next_roster_and_a_new_address_changes_nothing(bench, was_listed):
     await import_user(bench)
     if was_listed:
         await send_roster(bench, "jo")
@@ -181,9 +238,10 @@ async def test_a_decision_ends_the_task_until_the_next_drop_and_a_new_address_ch
     assert await tasks(bench) == ["JO"]
     assert await keep(bench) == DONE
     await move(bench, "third")
-    await send_roster(bench)
     assert await tasks(bench) == []
     assert (await keep(bench)).code == "nothing_to_look_at"
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
     await send_roster(bench, "third")
     await bench.send(suspension("JO"))
     await send_roster(bench)

@@ -7,7 +7,7 @@ import pytest
 
 from handlers.context import Context
 from handlers.outcomes import DONE
-from messages.account import AccountChangeDecided, AccountRoleRequested
+from messages.account import AccountChangeDecided, AccountEligibilityKept, AccountRoleRequested
 from messages.history import HistoryReportCollected, HistoryReportReopened, HistoryRequestDecided, HistoryRequestsListed
 from messages.registration import Applicant
 from messages.review import ReviewCaseOpened
@@ -171,6 +171,9 @@ async def test_a_move_to_another_agencys_roster_closes_earlier_reports(office, r
     await get_report(office, role, "EARLIER")
     for roster in rosters:
         await send_roster(*roster)
+    if rosters == [(OWN, False)]:
+        assert await reopen(office, "EARLIER") == "eligibility_unconfirmed"
+        await office.send(AccountEligibilityKept(account_id="KIM", **BY))
     await get_report(office, role, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == (code, None)
 

@@ -5,6 +5,7 @@ from __future__ import annotations
 from starlette.responses import Response
 
 from handlers.sweeps import sweeps
+from store.contract import Transaction
 from store.operations import paused
 from workers.operator_tools.operator_actions import resume_component
 from workers.web.console.request_context import ConsoleContext
@@ -20,12 +21,21 @@ async def pause(context: ConsoleContext) -> Response:
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse(path)
     is_resuming = context.field("do") == "resume"
-    change = resume_component if is_resuming else paused.pause
-    now = context.now
-    was_changed = await context.site.store.write(
-        lambda tx: change(tx, component, operator=decision.operator, reason=decision.why, now=now)
-    )
-    if not was_changed:
+
+    async def change(tx: Transaction) -> bool | paused.Pause:
+        """Return whether anything changed, or else a pause that the operator has not seen."""
+        if is_resuming:
+            for current in await paused.pauses(tx):
+                if current.part == component and current.id not in context.field("pauses").split():
+                    return current
+        action = resume_component if is_resuming else paused.pause
+        return await action(tx, component, operator=decision.operator, reason=decision.why, now=context.now)
+
+    outcome = await context.site.store.write(change)
+    if isinstance(outcome, paused.Pause):
+        newer_pause = f"{outcome.paused_by} paused {component} after you opened the page"
+        return context.refuse(path, f"No changes were made, because {newer_pause}. Reason: {outcome.why}")
+    if not outcome:
         return context.refuse(
             path, f"No changes were made, because {component} is {'not' if is_resuming else 'already'} paused."
         )

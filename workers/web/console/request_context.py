@@ -198,6 +198,7 @@ class ConsoleContext:
         text = self.site.templates.get_template(f"{template}.html").render(
             title=safe_text.sentence(title),
             pages=PAGES,
+            shown_pauses=SafeText(" ".join(pause.id for pause in snapshot.pauses)),  # Resume ends only one of these.
             badges=_build_navigation_badges(snapshot),
             current_path=self.request.url.path,
             flash_message=flash_message,

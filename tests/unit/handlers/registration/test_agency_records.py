@@ -120,7 +120,9 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: HandlerBench) -> No
     bench.now += timedelta(days=5)
     await bench.send(agency_list("new@police.example.org", sent_on=bench.today))
     assert await _state(bench, "REG-2") == "agency_list"
-    assert await _dropped(bench) == [DelistedAccount("REG-1", "Example Police", date(2026, 6, 20))]
+    assert await _dropped(bench) == [
+        DelistedAccount("REG-1", "Example Police", date(2026, 6, 20), list_sent_on=date(2026, 6, 20))
+    ]
     await bench.sweep(bench.today, "administrators_digest")
     assert bench.digest["Users no longer on their agency's roster (1)"] == [
         "REG-1: not on the roster dated June 20, 2026 (Example Police)"

@@ -106,6 +106,31 @@ async def test_a_queue_is_paused_and_resumed_from_its_page_with_the_permission_t
     assert (await viewer.post("/pause", form)).status == 403
 
 
+@pytest.mark.parametrize(
+    ("path", "part", "target"),
+    [
+        ("/?queue=pmp.review", "pmp.review", "/pause"),
+        ("/broker", "mail", "/pause"),
+        ("/schedule", "access_check", "/schedule"),
+    ],
+)
+async def test_resume_does_not_end_a_pause_that_its_page_did_not_show(desk, path, part, target):
+    operator = await watch(desk, 5)
+
+    async def open_form():
+        (shown,) = re.findall(r'name="pauses" value="([^"]*)"', (await operator.browser.get(path)).text)
+        return {"part": part, "pauses": shown, "do": "resume", "why": "Done."}
+
+    await operator.said(target, {"part": part, "do": "pause", "why": "Maintenance."})
+    await change(desk.site.store, "UPDATE paused SET since_at = '2026-01-01T00:00:00.000000Z'")
+    operator.site.snapshots.forget()
+    older_form = await open_form()
+    assert "has been resumed" in await operator.said(target, older_form)
+    await operator.said(target, {"part": part, "do": "pause", "why": "Bad data."})
+    assert "after you opened the page. Reason: Bad data." in await operator.said(target, older_form)
+    assert "has been resumed" in await operator.said(target, await open_form())
+
+
 @pytest.mark.long
 @pytest.mark.parametrize(
     ("seconds", "shown"), [(121, "3 min"), (3601, "1 h 1 min"), (26 * 3600, "1 day 2 h"), (48 * 3600 - 1, "2 days")]

@@ -108,7 +108,14 @@ async def record_newer_list(context: RequestContext) -> Response:
 
 async def _record_list(context: RequestContext, current_agency: ListedAgency | None) -> Response:
     """Show and send the form for a list. ``current_agency`` is None for an agency's first list."""
-    name_field = Text("agency", "Agency name", hint="Enter the full name as it appears on the agency's letterhead.")
+    name_field = Text(
+        "agency",
+        "Agency name",
+        hint="Enter the full name as it appears on the agency's letterhead.",
+        errors={
+            "agency_exists": "This agency already has a roster. To update it, select the agency on the Agencies page."
+        },
+    )
     form = Form(
         context,
         *([] if current_agency else [name_field]),
@@ -133,13 +140,15 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
         initial={"sent_on": context.today} | (_get_initial_values(current_agency) if current_agency else {}),
     )
     # An existing agency keeps its name, and its new list may be empty.
-    fixed_fields = (
-        {"agency": current_agency.agency, "persons": form.values.get("persons") or ()} if current_agency else {}
+    fixed_fields: dict[str, Any] = (
+        {"agency": current_agency.agency, "persons": form.values.get("persons") or ()}
+        if current_agency
+        else {"is_new": True}
     )
     if await form.send(ApprovalAgencyListReceived, **fixed_fields):
         notice = (
             "The roster has been saved. Pending registrations from its members can now be processed. "
-            "Removing someone from a roster does not automatically close their account."
+            "Users who are not on it keep their accounts, but cannot retrieve reports until you confirm their eligibility."
         )
         return context.redirect(
             f"/admin/agencies/{current_agency.agency_id}" if current_agency else "/admin/agencies", notice

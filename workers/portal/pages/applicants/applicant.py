@@ -129,6 +129,7 @@ async def correct_details(context: RequestContext) -> Response:
     lead = "To change your role or email address, withdraw this registration and register again."
     if registration.state == "information":  # An administrator has asked the applicant a question.
         lead = "Saving your changes also submits your response to our request for more information."
+    lead += " If you change your name or date of birth, any document review or supervisor’s approval will be repeated."
     return _render_step(context, "form.html", "Edit your information", registration, form=form, lead=lead)
 
 
