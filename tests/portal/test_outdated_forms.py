@@ -8,6 +8,7 @@ import pytest
 from messages.account import AccountCorrected, AccountSuspended, AccountTermsPublished
 from messages.approval import ApprovalAdministratorDecided
 from messages.conduct import ConductReported
+from messages.delegate import DelegateLinked
 from messages.message import is_worth_waiting_for
 from messages.registration import RegistrationInformationSupplied
 from messages.ticket import TicketOpened
@@ -244,3 +245,28 @@ async def test_a_ticket_is_not_resolved_over_an_unread_reply_but_a_reply_is_neve
     assert "Still broken." in staff.text
     assert "has been resolved" in (await staff.press("Resolve ticket")).page.text
     assert "has been sent" in (await requester.press("Send reply", {"Your reply": "Really."})).page.text
+
+
+@pytest.mark.parametrize("change", ["patient", "supervisor"])
+async def test_next_patient_opens_nobody_whom_it_did_not_name(portal, change):
+    doctor, colleague = await portal.person(), await portal.person()
+    delegate = await portal.person(DELEGATE, supervisor=doctor)
+    await portal.does(DelegateLinked, by="supervisor", supervisor=colleague.email, delegate=delegate.email)
+    browser = await tab(portal, delegate, "/schedule")
+    await browser.press("Read list", {"Patients": "Patient\tDOB\nRivera, Ana\t3/9/1971\nVogel, Kim\t1/2/1950"})
+    await browser.press("Search for the first patient", {"Each of these people": True, doctor.name: True})
+    older_click = browser.filled("Next patient")
+    await browser.open("/schedule")
+    if change == "patient":
+        await browser.open(
+            [link.get("href") for link in browser.main.all("a") if "/schedule/row" in link.get("href")][-1]
+        )
+        click = browser.filled("Save", {"First name": "Lou"})
+    else:
+        click = browser.filled("Change", {doctor.name: False, colleague.name: True})
+    for _ in range(2):
+        assert not (await browser.send(click)).errors
+    assert (await browser.send(older_click)).errors == [OUTDATED]
+    assert portal.counted.number("SELECT count(*) FROM history_requests") == 1
+    await browser.press("Next patient")
+    assert portal.counted.number("SELECT count(*) FROM history_requests") == 2

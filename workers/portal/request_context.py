@@ -284,8 +284,7 @@ class RequestContext:
                 them.
         """
         fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
-        if self.posted.get("_shown"):  # This comes first, because a second click may arrive before the reply.
-            await self._sent_forms.put(self._sender.form_id, b"sent", is_of_user=self.visitor is not None)
+        await self.note_taking_effect()
         try:
             return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
         except Waiting:
@@ -336,6 +335,11 @@ class RequestContext:
         # The second click of a double click sees its own change. It repeats the first one's message, and gets the same reply.
         if has_changed and not await self._sent_forms.get(self._sender.form_id):
             self.is_outdated = True
+
+    async def note_taking_effect(self) -> None:
+        """Remember the posted form before it changes anything, because a second click may arrive at any moment."""
+        if self.posted.get("_shown"):
+            await self._sent_forms.put(self._sender.form_id, b"sent", is_of_user=self.visitor is not None)
 
     # Responses.
 

@@ -142,15 +142,25 @@ def _rank_outcome(outcome: str | None) -> tuple[bool, bool, bool]:
 async def load_schedule(context: RequestContext) -> Schedule | None:
     """Return the user's list, if there is one."""
     try:
-        return Schedule.model_validate_json(await _open_cache(context, context.identity).get("list") or b"")
+        schedule = Schedule.model_validate_json(await _open_cache(context, context.identity).get("list") or b"")
     except ValidationError:  # There is none, or it has expired.
         return None
+    await _note_patients(context, schedule)
+    return schedule
 
 
 async def save_schedule(context: RequestContext, schedule: Schedule) -> bool:
     """Keep the list for another hour, and return whether that worked."""
+    await context.note_taking_effect()
+    await _note_patients(context, schedule)
     cache = _open_cache(context, context.identity)
     return await cache.put("list", schedule.model_dump_json().encode(), is_of_user=True)
+
+
+async def _note_patients(context: RequestContext, schedule: Schedule) -> None:
+    """Outdate the buttons of other tabs when a line comes to stand for another patient or supervisor."""
+    patients = [(row.line, row.patient, schedule.get_supervisor(row)) for row in schedule.rows]
+    await context.note_shown(f"schedule {schedule.list_id}", patients)
 
 
 async def delete_schedule(context: RequestContext) -> None:
