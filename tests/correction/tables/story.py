@@ -141,7 +141,8 @@ class Telling:
             await self._change(program, facility="treatment_programme")
 
     async def sell_program(self) -> None:
-        await self._change(SOLD_PROGRAM, **self.variant.write_entry(facts.BUYER), facility="none")
+        buyer = self.variant.write_entry(facts.BUYER)
+        await self._change(SOLD_PROGRAM, **buyer, facility="none", keeps_protection=False)
 
     async def _change(self, dispenser: Dispenser, **changes: Any) -> None:
         self._entries[dispenser] |= changes
