@@ -200,4 +200,6 @@ def _list_bans(story: Story, pharmacy: Pharmacy) -> list[str]:
     present_holders = [account for account in holders if account.is_open and account.address.value == address]
     if pharmacy.vacated_contact and not present_holders:
         return ["its holder has moved to another address"]
+    if not present_holders and any(account.address.value == address for account in holders):
+        return ["its holder's account is closed"]
     return [f"{account} is barred" for account in present_holders or holders if account.is_barred(story.site.today)]
