@@ -15,18 +15,19 @@ a ``BlockingKey`` row is one of two kinds::
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Set
+from collections.abc import Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.patients.id_numbers import find_new_holders
-from handlers.patients.keys import KEY_DIGITS, keyed_hash
+from handlers.patients.keys import KEY_DIGITS, Person, keyed_hash, patient_key
 from handlers.patients.name_variants import normalize_phone
 from handlers.patients.namesakes import ParsedRecord, Traits, parse_distinct_records
 from handlers.patients.persons import load_patients
 from handlers.patients.value_frequencies import find_uncounted_values
 from store.contract import Transaction
-from store.patients import blocking_keys
+from store.fill_rows import read_fill_patient
+from store.patients import blocking_keys, identities, similar_names
 from store.patients.blocking_keys import BlockingKey
 from store.patients.value_counts import Uncounted
 from store.reviews.spans import Span
@@ -51,7 +52,7 @@ class BlockingKeyScan:
     namesakes: Iterable[tuple[str, Set[str]]] = ()
     """The patient IDs that seem to cover several people, each with the evidence."""
     earlier_pairs: Set[tuple[KeyAndZip, KeyAndZip]] = frozenset()
-    """The pairs that already shared a blocking key before these records arrived."""
+    """The pairs that already shared a blocking key before these records arrived, or that differ only in a missing sex."""
     uncounted: Uncounted = field(default_factory=dict)
     """The names, streets and phones that must still be added to the frequency counts."""
     people: Set[KeyAndZip] = frozenset()
@@ -102,11 +103,28 @@ async def scan_for_blocking_keys(tx: Transaction, span: Span) -> BlockingKeyScan
         clues=new_rows | new_holders.blocking_keys,
         pairs=_pair_holders(new_rows, rows_by_clue),
         namesakes=namesakes,
-        earlier_pairs=_pair_holders(scanned_rows - new_rows, rows_by_clue),
+        earlier_pairs=_pair_holders(scanned_rows - new_rows, rows_by_clue) | await _pair_by_sex(tx, human_entries),
         uncounted=uncounted,
         people={(entry.key, entry.zip) for entry in human_entries},
         number_holders=new_holders.earlier_keys,
     )
+
+
+async def _pair_by_sex(tx: Transaction, entries: Collection[ParsedRecord]) -> set[tuple[KeyAndZip, KeyAndZip]]:
+    """Pair each person with the indexed keys that differ only in having a sex, or in lacking it.
+
+    The search index keeps a key whose fills were all voided, so its next fill is no new entry that would be compared.
+    """
+    links = await similar_names.load_links(tx, {entry.key for entry in entries})  # Few keys have a namesake.
+    linked_keys = {link.patient_key for link in links}
+    entry_by_other_key = {}
+    for entry in (entry for entry in entries if entry.key in linked_keys):
+        person = Person(*read_fill_patient(entry.row))
+        for sex in "U" if person.gender in ("F", "M") else "FM":
+            entry_by_other_key[patient_key(person._replace(gender=sex))] = entry
+    birth_dates = {key: entry.row["patient_born_on"] for key, entry in entry_by_other_key.items()}
+    indexed = await identities.select_indexed(tx, birth_dates) if birth_dates else set()
+    return {((entry.key, entry.zip), (key, entry.zip)) for key, entry in entry_by_other_key.items() if key in indexed}
 
 
 def _build_rows(entries: Iterable[ParsedRecord]) -> set[BlockingKey]:

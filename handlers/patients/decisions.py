@@ -255,7 +255,7 @@ async def _check_ids_are_unambiguous(context: HandlerContext[PatientMerged], ids
     for patient_id, (key, suffix) in key_and_suffix_by_id.items():
         field = "patient_id" if patient_id == context.message.patient_id else "same_as"
         is_separated = separations.get(key, False)
-        if is_separated and not suffix:
+        if is_separated and (not suffix or (await load_patient_lookup(context.tx, [key])).covers_several(patient_id)):
             raise Refuse(
                 "told_apart",
                 f"More than one patient shares the ID {patient_id}. Specify which one you mean.",

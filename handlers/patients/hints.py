@@ -145,12 +145,14 @@ async def _decide_likeness(
     """
     is_witnessed = False
     for other in others:
-        pair_proposals = (
-            ()
-            if _share_key(person, other)
-            else await proposals.load_by_patients(tx, person.decided_id, other.decided_id)
-        )
-        if _were_all_declined(pair_proposals) or _are_clearly_separated(verdict, person, other):
+        is_same_id = person.decided_id == other.decided_id
+        pair_proposals = () if is_same_id else await proposals.load_by_patients(tx, person.decided_id, other.decided_id)
+        if _share_key(person, other):
+            pair_proposals = [proposal for proposal in pair_proposals if proposals.MOVED in proposal.evidence]
+        may_have_moved = any(proposal.state == "open" for proposal in pair_proposals)
+        if _were_all_declined(pair_proposals) or (
+            _are_clearly_separated(verdict, person, other) and not may_have_moved
+        ):
             continue
         if verdict.is_probable:
             return verdict.likeness

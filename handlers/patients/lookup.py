@@ -144,6 +144,11 @@ class PatientLookup:
     def _find_separated_id(self, key: str, zip_code: str, fill_key: RecordKey) -> str:
         return self._namesake_id_by_fill.get(fill_key) or key + hash_id_suffix(key, zip_code)
 
+    def covers_several(self, patient_id: str) -> bool:
+        """Return whether an ID, such as that of a ZIP code, stands for several separated people instead of one."""
+        successors = self._successors_by_earlier_id.get(patient_id, ())
+        return len(successors) > 1 and patient_id not in successors
+
     def reviewed_patients(self, review: Review) -> Iterable[str]:
         """Return the patients of a review. If it named only a shared key or ZIP code, these are all the people who share it."""
         reviewed_id = review.patient_key

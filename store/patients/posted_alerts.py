@@ -84,6 +84,12 @@ async def page_posted(
         yield [build_from_row(PostedAlert, row) for row in rows]
 
 
+async def load_parted(tx: Transaction) -> Sequence[Row]:
+    """Return the alerts whose patient has since become two, by a separation or an undone merge."""
+    pages = paged(tx, "alerts.parted", page=1000, after={"after": SortColumn("no", starts_after=0)})
+    return [row async for rows in pages for row in rows if row["parted_at"]]
+
+
 async def load_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the alerts about patients with these keys, with their texts. Withdrawn ones are left out."""
     return await tx.rows("alerts.of_keys", keys=json.dumps(sorted(keys)))

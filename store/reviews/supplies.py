@@ -6,7 +6,7 @@ The derived tables that list records by patient lack some fields, such as the da
 from __future__ import annotations
 
 import json
-from collections.abc import Collection, Mapping
+from collections.abc import Collection, Mapping, Sequence
 
 from store.contract import Row, Transaction
 from store.fill_rows import KEY_COLUMNS, RecordKey
@@ -21,3 +21,9 @@ async def load_submitted_rows(tx: Transaction, keys: Collection[RecordKey]) -> M
     """Return each record's row, by key. It has the original text, the patient, the prescriber and the times of reporting."""
     rows = await tx.rows("supplies.originals", keys=json.dumps(sorted(keys))) if keys else ()
     return {row[KEY_COLUMNS]: row for row in rows}
+
+
+async def load_sales(tx: Transaction, keys: Sequence[RecordKey]) -> Mapping[int, Row]:
+    """Return narrower rows than ``load_submitted_rows``, by their keys' positions. Every new record is read this way."""
+    rows = await tx.rows("supplies.sales", keys=json.dumps(keys)) if keys else ()
+    return {row["place"]: row for row in rows}

@@ -99,3 +99,16 @@ SELECT p.patient_key, p.part, p.alert_id, p.concern, p.text, p.posted_at,
 FROM patient_alerts AS p LEFT JOIN accounts AS a ON a.account_id = p.author_id
 WHERE p.patient_key = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:keys AS jsonb)))) AND p.state = 'posted'
 ORDER BY p.no DESC
+
+-- name: parted
+-- Rule 28: The posted alerts. If one was posted while two patients were one, it has the time when they became two.
+SELECT a.no, a.alert_id, a.author_id, (SELECT max(l.decided_at) FROM patient_links AS l
+    WHERE (l.from_patient_id = a.patient_key || a.part OR l.patient_key = a.patient_key || a.part) AND l.decided_at >= a.posted_at
+        AND (l.act = 'told_apart' AND (SELECT is_apart FROM patients_told_apart WHERE patient_key = l.patient_key) = 1
+            OR l.act IN ('undone', 'split')
+                AND (SELECT min(m.decided_at) FROM patient_links AS m
+                    WHERE m.patient_key = l.patient_key AND m.no < l.no AND m.undone_seq = l.seq) <= a.posted_at
+                AND coalesce((SELECT patient_id FROM patient_aliases WHERE patient_key = l.patient_key), l.patient_key)
+                    <> coalesce((SELECT patient_id FROM patient_aliases WHERE patient_key = l.from_patient_id), l.from_patient_id))
+    ) AS parted_at
+FROM patient_alerts AS a WHERE a.state = 'posted' AND a.no > :after ORDER BY a.no LIMIT :most

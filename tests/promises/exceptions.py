@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import date
 
 from messages.history_report import HistoryReport
-from tests.promises.cast import NEW_LAST_NAME, PATIENTS, PRESCRIBERS, Name
+from tests.promises.cast import NEW_LAST_NAME, PATIENTS, PRESCRIBERS
 from tests.promises.diary import DAY, Diary, Record, Search
 
 AFTER_A_VOID = ("viewed alerts",)
@@ -88,11 +88,6 @@ def may_be_merged_otherwise(diary: Diary, record: Record) -> bool:
     """matching.md, "Automatic merges": A void undoes one, and a third spelling that arrived since can prevent its return."""
     similar = [one for one in diary.active_records if one.name.date_of_birth.year == record.name.date_of_birth.year]
     return len({(one.name, one.sex, one.sex == "U" and one.values["PAT16"]) for one in similar}) > 2
-
-
-def may_share_a_review(search: Search, name: Name) -> bool:
-    """patient-merging.md, "Separate two people in one report": Namesakes' reviews are tracked together."""
-    return abs(search.name.date_of_birth - name.date_of_birth) <= DAY
 
 
 def has_other_prescriber_name(diary: Diary, prescriber: str) -> bool:

@@ -212,3 +212,13 @@ async def test_the_frozen_database_of_0_15_0_is_recounted_quietly(empty_store_ur
         missed = await site.rows(MISSED)
         assert await run_morning_jobs(site) == []
         assert await site.rows(MISSED) == missed != []
+
+
+async def test_the_recount_after_0_16_0_lists_no_new_missed_review_and_sends_nothing(empty_store_url, tmp_path):
+    async with copies.upgraded("format17", empty_store_url, tmp_path) as site:
+        missed = await site.rows(MISSED)
+        assert await run_morning_jobs(site) == []
+        assert set(await site.rows(MISSED)) <= set(missed)
+        assert await site.rows("SELECT numbers FROM projections WHERE name = 'earlier_reviews'") == await site.rows(
+            "SELECT max(reviewed_on) FROM reviews"
+        )

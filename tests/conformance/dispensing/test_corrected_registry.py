@@ -168,6 +168,17 @@ async def settle_marks(month, day):
     return await read_marks(month)
 
 
+@pytest.mark.parametrize("was_mistake", [True, None])
+@pytest.mark.parametrize(("wrong", "right"), [("institutional", "none"), ("none", "institutional")])
+async def test_only_a_mistaken_facility_type_changes_the_stored_marks(store, wrong, right, was_mistake):
+    month = await ReportingMonth.begin(store, facility=wrong)
+    await month.send_file(3, fill(2, PAT21="09"), fill(3))
+    await decide(month, DispenserChanged, **ENTRY, facility=right, was_mistake=was_mistake)
+    marks = await settle_marks(month, 4)
+    assert "exempt" not in marks["RX3"]
+    assert ("exempt" in marks["RX2"]) == ((right if was_mistake else wrong) == "institutional")
+
+
 @pytest.mark.parametrize("is_declared_later", [False, True])
 @pytest.mark.parametrize(
     ("reasons", "exempt_numbers"),

@@ -103,6 +103,7 @@ _EVIDENCE: Final = {
     "two persons in one report": "a user reported that a patient report included someone else's prescriptions",
     "chosen as one patient": "a user selected both records as the same patient",
     "one prescription": "the same prescription was reported under both names",
+    "new ZIP code": "a patient whose records were separated from a namesake's may have moved to a new ZIP code",
     "same street": "same street address",
     "same birth date": "same date of birth",
     "similar birth date": "similar date of birth",

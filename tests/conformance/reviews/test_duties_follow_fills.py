@@ -1,0 +1,184 @@
+"""Review duties follow the fills and their people, not the keys and numbers under which they arrive (rules 51–55, 105–107)."""
+
+from datetime import timedelta
+
+import pytest
+
+from handlers.measures.counting import measure
+from handlers.measures.quarters import Quarter
+from messages.account import AccountDeactivated
+from messages.patient import PatientMergeDeclined, PatientMixReported
+from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DEA, ROBIN, Story, on
+from tests.helpers.databases import change, rows
+from tests.helpers.merges import DECISION, ELSEWHERE, repeat_migration
+from tests.helpers.people import open_account
+
+pytestmark = pytest.mark.long
+on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
+
+MALE, NO_SEX = {"gender": "M"}, {"gender": "U"}
+ASSISTANT_DEA, ASSISTANT_NPI = "AL7310016", "1990000014"
+ASSISTANT = {"npi": ASSISTANT_NPI, "last_name": "LINDEN", "first_name": "AL"}
+
+
+@pytest.fixture
+async def story(store):
+    return await Story.begin(store)
+
+
+@on_sqlite
+@pytest.mark.parametrize("delay", [0, 3, 15])
+@pytest.mark.parametrize("day", [91, 92, 94, 95, 106, 107])
+async def test_an_overdue_review_is_listed_while_the_sold_supply_lasts(story, delay, day):
+    for filled in (0, 30):
+        await story.fill(filled)
+    await story.fill(62, sold_on=str(on(62 + delay)), reported=62 + delay)
+    assert len(await story.read_due_rows(day)) == (day < 62 + delay + 30)
+
+
+async def test_a_short_supply_needs_no_review_however_late_it_is_sold(story):
+    await story.fill(0, days_supply=2, quantity="4", sold_on=str(on(9)), reported=9)
+    assert await story.list_missed() == []
+
+
+@on_sqlite
+@pytest.mark.parametrize("sexes", ["UMM", "MUM", "MMU", "UUM", "UMU", "MUU"])
+async def test_a_missing_sex_does_not_restart_the_treatment(story, sexes):
+    await story.review(0)
+    for day, sex in zip((0, 28, 56), sexes, strict=True):
+        await story.fill(day, {"gender": sex})
+    assert await story.list_due() == [90]
+
+
+async def test_two_prescriptions_of_one_day_are_one_missed_review_with_and_without_the_sex(story):
+    for patient in (NO_SEX, MALE):
+        await story.fill(0, patient)
+    assert await story.list_missed() == [0]
+
+
+async def test_a_key_that_returns_after_a_void_continues_the_treatment(story):
+    await story.void(await story.fill(0, NO_SEX))
+    for day, patient in ((1, MALE), (30, NO_SEX), (60, NO_SEX)):
+        await story.fill(day, patient)
+    assert await story.list_due() == [91]
+
+
+@pytest.mark.parametrize("doubt", ["declined", "disputed", "both sexes"])
+async def test_a_doubt_keeps_the_fills_without_a_sex_apart(story, doubt):
+    for patient in (NO_SEX, MALE):
+        await story.fill(0, patient)
+    ((number,),) = await rows(story.store, "SELECT no FROM patient_proposals")
+    if doubt == "declined":
+        await story.send(PatientMergeDeclined(proposal=number, **DECISION))
+    elif doubt == "disputed":
+        await story.send(PatientMixReported(request_id=(await story.review(5)).request_id, requester="SAM"))
+    else:
+        await story.fill(5, prescriber=COLLEAGUE)
+    await story.settle()
+    assert await story.list_missed() == [0, 0]
+
+
+@on_sqlite
+@pytest.mark.parametrize(("namesake_sex", "sex"), ["FU", "UF", "UU"])
+@pytest.mark.parametrize(("treats_namesake", "has_searched"), [(False, True), (False, False), (True, True)])
+async def test_a_search_for_a_new_patient_counts_although_it_finds_a_namesake(
+    story, namesake_sex, sex, treats_namesake, has_searched
+):
+    prescriber = {} if treats_namesake else {"prescriber": COLLEAGUE}
+    await story.fill(0, BETH | {"gender": namesake_sex}, **prescriber)
+    if has_searched:
+        await story.review(10, "BETH")
+    await story.fill(10, ANN | {"gender": sex})
+    assert (10 in await story.list_missed()) == (treats_namesake or not has_searched)
+
+
+async def count_reviews(story):
+    """Return how many reviews the prescriber needed in the second quarter, and how many were made."""
+    figures = await measure(story.store.read, Quarter(2026, 2), story.programme.policy, story.now + timedelta(days=90))
+    return next((row.reviews_needed, row.reviews_made) for row in figures.prescribers if row.account_id == "SAM")
+
+
+@on_sqlite
+@pytest.mark.parametrize("opened", ["ANN", "BETH"])
+@pytest.mark.parametrize("prescribed", [ANN, BETH], ids=["for Ann", "for Beth"])
+async def test_a_report_covers_only_the_namesake_whom_it_shows(story, opened, prescribed):
+    await story.fill(0, BETH, prescriber=COLLEAGUE)
+    await story.fill(1, ANN, days_supply=90)
+    await story.review(40, opened)
+    await story.fill(40, prescribed)
+    is_missed = prescribed is ANN and opened == "BETH"
+    assert await story.list_missed() == [1, 40][: 1 + is_missed]
+    assert await count_reviews(story) == (1, not is_missed)
+    assert (91 in await story.list_due()) == (opened == "BETH")
+
+
+async def treat_both(story):
+    await story.fill(0, ANN, days_supply=100)
+    await story.fill(2, BETH, days_supply=100)
+
+
+async def test_each_namesake_has_a_row_that_opens_her_own_report(story):
+    await treat_both(story)
+    for middle_name, left in (("ANN", 2), ("BETH", 1)):
+        due = await story.read_due_rows(95)
+        assert len(due) == left
+        answer = await story.ask("SAM", *ROBIN, patient_id=due[0].patient.patient_id)
+        assert (answer.report.patient.middle_name, answer.review.is_complete) == (middle_name, True)
+        await story.settle()
+    assert await story.read_due_rows(95) == ()
+
+
+async def test_a_patient_who_has_only_moved_keeps_one_treatment(story):
+    await story.fill(0, days_supply=60)
+    await story.fill(60, ELSEWHERE)
+    await story.review(61)
+    assert await rows(story.store, "SELECT records FROM treatments") == [(2,)]
+
+
+async def close_physician(story):
+    await open_account(story.store, "AL", last_name="Linden", dea=ASSISTANT_DEA, npi=ASSISTANT_NPI)
+    await story.send(AccountDeactivated(account_id="SAM", ground="other", **DECISION))
+    await story.settle()
+
+
+@on_sqlite
+@pytest.mark.parametrize("has_namesake", [False, True])
+@pytest.mark.parametrize("first_name", ["Robin", "Robbin"])
+@pytest.mark.parametrize("dea", [DEA, ASSISTANT_DEA])
+async def test_a_closed_accounts_search_covers_only_the_records_with_its_number(story, has_namesake, first_name, dea):
+    await story.fill(0, {"first_name": "PAT", "date_of_birth": "1955-03-04"}, prescriber=ASSISTANT | {"dea": DEA})
+    await story.review(5, name=(first_name, *ROBIN[1:]))
+    await story.fill(5, ANN, prescriber=ASSISTANT | {"dea": dea})
+    if has_namesake and first_name == "Robin":
+        await story.fill(6, BETH, prescriber=COLLEAGUE)
+    await close_physician(story)
+    assert await story.list_missed(ASSISTANT_DEA) == ([0] if dea == DEA else [0, 5])
+
+
+async def upgrade(story):
+    """Make the stored reviews those of the release before, and have every patient recounted."""
+    await change(story.store, "DELETE FROM projections WHERE name = 'earlier_reviews'")
+    await repeat_migration(story, "1030", skipped_statements=2)
+    await change(story.store, "UPDATE projections SET numbers = 'an earlier edition' WHERE name = 'treatments'")
+    await story.settle()
+
+
+async def test_an_upgrade_lists_no_new_missed_review_of_an_assistant(story):
+    await story.fill(0, {"first_name": "PAT"}, prescriber=ASSISTANT | {"dea": DEA})
+    await story.review(5)
+    await story.fill(5, prescriber=ASSISTANT | {"dea": ASSISTANT_DEA})
+    await close_physician(story)
+    await upgrade(story)
+    assert await story.list_missed(ASSISTANT_DEA) == [0]
+
+
+async def test_a_review_from_before_an_upgrade_still_counts_for_both_namesakes(story):
+    await treat_both(story)
+    await story.review(40, "BETH")
+    await story.fill(40, ANN)
+    await upgrade(story)
+    assert await story.list_missed() == [0, 2]
+    assert await story.read_due_rows(95) == ()
+    await story.review(96, "BETH")
+    await story.fill(96, ANN)
+    assert await story.list_missed() == [0, 2, 96]
