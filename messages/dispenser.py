@@ -183,7 +183,8 @@ class DispenserChanged(_DispenserData, AboutDispenser):
 
     The dispenser's data submitters are not changed. Omitted fields keep their values, unless they are listed in ``removed``. To
     reopen a closed dispenser or cancel a scheduled closing, set ``reopens`` to true. If the closing, or a closed weekday that you
-    remove, was never true, set ``was_mistake`` to true, so that the days that it excused are owed again.
+    remove, was never true, set ``was_mistake`` to true, so that the days that it excused are owed again. With a new
+    ``facility``, it also has the exemptions of the stored fills recomputed.
 
     A number that you replace remains a former number of the dispenser, so that its records stay together after a sale (rule 48).
     A new DEA number also clears ``npi``, ``ncpdp`` and ``facility`` if you omit them, because they may be the seller's.

@@ -37,6 +37,16 @@ def read_whole_original(text: str) -> Original:
     return _build_reader(text, (*_SEGMENTS, "AIR"))
 
 
+def read_dispensing_segment(text: str) -> Original:
+    """Return a reader for only the dispensing (DSP) fields. For ASAP, it takes a fraction of the time of ``read_original``."""
+    if _is_json(text) or ESCAPE in text:
+        return read_original(text)
+    separator = text[_SEPARATOR]
+    terminator = _find_terminator(text, separator)
+    fields = text.partition(f"{terminator}DSP{separator}")[2].partition(terminator)[0]
+    return partial(_read_asap_field, {"DSP": ["DSP", *fields.split(separator)]})
+
+
 def read_ingredients(text: str) -> list[Original]:
     """Return a reader for each ingredient of a compound, with fields such as ``CDI04``."""
     if _is_json(text):

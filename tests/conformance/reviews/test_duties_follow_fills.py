@@ -10,8 +10,11 @@ from messages.account import AccountDeactivated
 from messages.patient import PatientMergeDeclined, PatientMixReported
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DEA, ROBIN, Story, on
 from tests.helpers.databases import change, rows
+from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import DECISION, ELSEWHERE, repeat_migration
 from tests.helpers.people import open_account
+from tests.helpers.pharmacy_files import load_drugs
+from tests.helpers.reporting_month import ReportingMonth, fill
 
 pytestmark = pytest.mark.long
 on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
@@ -182,3 +185,11 @@ async def test_a_review_from_before_an_upgrade_still_counts_for_both_namesakes(s
     await story.review(96, "BETH")
     await story.fill(96, ANN)
     assert await story.list_missed() == [0, 2, 96]
+
+
+async def test_a_files_date_sold_moves_the_end_of_the_supply(store):
+    month = await ReportingMonth.begin(store)
+    await load_drugs(month)
+    await month.send_file(12, fill(2, DSP10="30", DSP17="20260611"))
+    await SearchOffice(store, now=month.now).read_all()
+    assert await rows(store, "SELECT began_on, supply_ends_on FROM treatments") == [("2026-06-02", "2026-07-10")]

@@ -162,9 +162,9 @@ _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
 
 _WAS_MISTAKE_FIELD: Final = Checkbox(
     "was_mistake",
-    "The closure or closed days that I am removing were entered by mistake",
-    hint="If you check this box, the pharmacy must also report for the past days that they excused. Leave it unchecked if "
-    "the pharmacy really was closed, and reporting will be required starting today.",
+    "The closure, closed days or facility type that I am changing were entered by mistake",
+    hint="If you check this box, the pharmacy must also report for the past days that they excused, and its earlier fills will "
+    "be exempt only if the new facility type exempts them. Leave it unchecked for a real change, which applies starting today.",
     is_optional=True,
 )
 
@@ -315,7 +315,7 @@ def _build_initial_values(pharmacy: ListedDispenser, *, reopens: bool) -> dict[s
 
 def _list_change_fields(pharmacy: ListedDispenser, today: date) -> list[Field | Group]:
     """Return the fields that apply to this dispenser, from the top of the form to its end."""
-    fields: list[Field | Group] = [*_list_reopening_fields(pharmacy, today), *_TYPE_FIELDS]
+    fields: list[Field | Group] = [*_list_reopening_fields(pharmacy, today), *_TYPE_FIELDS, _WAS_MISTAKE_FIELD]
     is_protected = pharmacy.facility == "treatment_programme" or pharmacy.may_be_treatment_program
     if is_protected:
         fields.append(_NOT_A_PROGRAM_FIELD)
@@ -326,15 +326,11 @@ def _list_change_fields(pharmacy: ListedDispenser, today: date) -> list[Field | 
 
 
 def _list_reopening_fields(pharmacy: ListedDispenser, today: date) -> list[Field]:
-    """Return the checkboxes that undo a closing, or days that are closed every week."""
-    is_closed = pharmacy.closed_on is not None and pharmacy.closed_on <= today
-    fields: list[Field] = []
-    if pharmacy.closed_on:
-        label = "Reopen this pharmacy" if is_closed else "Cancel the scheduled closure"
-        fields.append(Checkbox("reopens", label, is_optional=True))
-    if is_closed or pharmacy.closed_weekdays:
-        fields.append(_WAS_MISTAKE_FIELD)
-    return fields
+    """Return the checkbox that undoes a closing, if there is one."""
+    if pharmacy.closed_on is None:
+        return []
+    label = "Reopen this pharmacy" if pharmacy.closed_on <= today else "Cancel the scheduled closure"
+    return [Checkbox("reopens", label, is_optional=True)]
 
 
 def _build_wrong_numbers_field(former_numbers: Sequence[str]) -> Choice:
