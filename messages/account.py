@@ -628,13 +628,24 @@ class AccountTermsPublished(Message):
 
     about = "version"
     rights = allow(administrator="administrator")
-    refusals = codes("not_an_administrator", "version_exists")
+    refusals = codes("not_an_administrator", "not_valid", "version_exists")
     events = publishes("account.terms_published")
 
     version: ShortLine
     effective_on: Day
     administrator: Email
     text: LongProse | None = None
+
+
+class AccountTermsCanceled(Message):
+    """Cancels a version of the terms of use that has not taken effect yet (rule 26)."""
+
+    about = "version"
+    rights = allow(administrator="administrator")
+    refusals = codes("not_an_administrator", "not_possible", "terms_unknown")
+
+    version: ShortLine
+    administrator: Email
 
 
 class AccountTermsAccepted(FromUser):

@@ -9,8 +9,10 @@ from handlers.registry import handles
 from handlers.rights.users import ACCOUNT_UNKNOWN
 from messages.account import (
     AccountTermsAccepted,
+    AccountTermsCanceled,
     AccountTermsPublished,
 )
+from messages.values.date_display import format_date
 from store.accounts import accounts, terms
 from store.accounts.accounts import Account
 
@@ -39,6 +41,10 @@ async def announce_new_terms(context: AnyContext, account: Account) -> str | Non
 async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     """Store new terms of use. Users get an email at the first login after they take effect (rule 26)."""
     message = context.message
+    current = await terms.get_current(context.tx, context.today)
+    if current and message.effective_on < current.effective_on:
+        text = f"These terms would never apply, because the current ones took effect on {format_date(current.effective_on)}."
+        raise Refuse("not_valid", text, field="effective_on")
     # Of two versions with one effective date, a replay must not make this the later.
     published_at = context.received_at
     if not await terms.publish(
@@ -49,18 +55,33 @@ async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     return Done(brings=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
 
 
+@handles(AccountTermsCanceled)
+async def cancel_terms(context: HandlerContext[AccountTermsCanceled]) -> Done:
+    """Cancel a version that nobody has been asked to accept yet (rule 26)."""
+    scheduled = await _require_terms(context, context.message.version)
+    if scheduled.effective_on <= context.today:
+        text = "Terms cannot be canceled on or after their effective date. Publish a new version instead."
+        raise Refuse("not_possible", text, field="version")
+    await terms.cancel(context.tx, scheduled.version, now=context.now)
+    return DONE
+
+
+async def _require_terms(context: AnyContext, version: str) -> terms.Terms:
+    """Return a version, or let the message wait until it is published."""
+    published = await terms.get(context.tx, version)
+    if published is None:
+        text = "This version of the terms of use has not been published."
+        raise Defer("terms_unknown", text, waits_for=f"terms:{version}")
+    return published
+
+
 @handles(AccountTermsAccepted)
 async def accept_terms(context: HandlerContext[AccountTermsAccepted]) -> Done:
     """Store when a user accepted a version of the terms. Only the first time counts (rule 26)."""
     message = context.message
     if await accounts.get(context.tx, message.account_id) is None:
         raise ACCOUNT_UNKNOWN
-    if await terms.get(context.tx, message.version) is None:
-        raise Defer(
-            "terms_unknown",
-            "This version of the terms of use has not been published.",
-            waits_for=f"terms:{message.version}",
-        )
+    await _require_terms(context, message.version)
     accepted_at = min(message.accepted_at, context.received_at)
     await terms.accept(context.tx, message.account_id, message.version, accepted_at=accepted_at, now=context.now)
     return DONE

@@ -26,7 +26,7 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
     ),
     "It closes something that nobody can reopen.": (
         "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed", "patient.alert_withdrawn",
-        "registration.withdrawn",
+        "account.terms_canceled", "registration.withdrawn",
     ),
     "Its handler has a precedence of its own (rules 21, 49, 101 and 130).": (
         "card.list_loaded", "card.roster_received", "card.unlisted_ended",

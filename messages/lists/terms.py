@@ -14,3 +14,4 @@ class ListedTerms(Shown):
     published_at: Moment
     in_force: bool
     text: str | None = None
+    canceled_at: Moment | None = None

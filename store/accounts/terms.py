@@ -29,6 +29,11 @@ async def publish(
     return await tx.run("terms.publish_with_text", **values, text=text) == 1
 
 
+async def cancel(tx: Transaction, version: str, *, now: datetime) -> None:
+    """Store that a version never applies."""
+    await tx.run("terms.cancel", **collect_parameters("terms.cancel", version=version, canceled_at=now))
+
+
 async def get(tx: Transaction, version: str) -> Terms | None:
     """Return a version, or None."""
     return await read_one(tx, Terms, "terms.one", version=version)

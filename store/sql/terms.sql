@@ -9,12 +9,16 @@ INSERT INTO terms (version, effective_on, published_at, published_by, text)
 VALUES (:version, :effective_on, :published_at, :published_by, :text)
 ON CONFLICT (version) DO NOTHING
 
+-- name: cancel
+UPDATE terms SET canceled_at = :canceled_at WHERE version = :version AND canceled_at IS NULL
+
 -- name: one
 SELECT version, effective_on FROM terms WHERE version = :version
 
 -- name: in_force
 -- The version that applies on a date.
-SELECT version, effective_on FROM terms WHERE effective_on <= :today ORDER BY effective_on DESC, published_at DESC, version DESC LIMIT 1
+SELECT version, effective_on FROM terms WHERE effective_on <= :today AND canceled_at IS NULL
+ORDER BY effective_on DESC, published_at DESC, version DESC LIMIT 1
 
 -- name: accept
 -- Rule 26: Only the first acceptance of a version is stored.

@@ -32,7 +32,9 @@ _KINDS_BY_REASON = {
         "review.requested session.checked session.code_entered session.ended session.launched session.link_opened "
         "session.link_requested"
     ),
-    "The terms of use do not restrict any request that the probes make.": "account.terms_accepted account.terms_published",
+    "The terms of use do not restrict any request that the probes make.": (
+        "account.terms_accepted account.terms_canceled account.terms_published"
+    ),
     "It applies only to an account that has no access.": "account.case_closed",
     "The stories' administrators come from the settings, and have no accounts.": "approval.admin_authorised",
     "The step `verify_access` sends it only if there is a task.": "approval.followed_up",

@@ -37,6 +37,7 @@ KINDS = {
     "account.renewal_recorded": BY_ADMINISTRATOR,
     "account.revoked": BY_ADMINISTRATOR,
     "account.suspended": BY_ADMINISTRATOR,
+    "account.terms_canceled": BY_ADMINISTRATOR,
     "account.terms_published": BY_ADMINISTRATOR,
     "account.profile_changed": {"account_id": ACTIVE | SUSPENDED},
     "account.terms_accepted": {"account_id": ACTIVE | SUSPENDED},

@@ -30,6 +30,7 @@ ENTRIES = {
     "account.revoked": ("administrators@example.org", "REG-2026-000123"),
     "account.suspended": ("administrators@example.org", "REG-2026-000123"),
     "account.terms_accepted": ("REG-2026-000123", "REG-2026-000123"),
+    "account.terms_canceled": ("administrators@example.org", "2027-01"),
     "account.terms_published": ("administrators@example.org", "2027-01"),
     "approval.admin_authorised": ("manager@example.org", "REG-2026-000125"),
     "approval.administrator_decided": ("administrators@example.org", "REG-2026-000123"),

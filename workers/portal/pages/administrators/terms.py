@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from starlette.responses import Response
 
-from messages.account import AccountTermsPublished
+from messages.account import AccountTermsCanceled, AccountTermsPublished
 from messages.lists.terms import ListedTerms
-from workers.portal.fields import Checkbox, Date, Text
+from workers.portal.fields import Checkbox, Date, Hidden, Text
 from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -15,7 +15,10 @@ from workers.portal.wording import format_date
 
 @page("/admin/terms", "administer")
 async def list_versions(context: RequestContext) -> Response:
-    """List the published versions."""
+    """List the published versions, and cancel one that is scheduled."""
+    form = Form(context, Hidden("version"))
+    if await form.send(AccountTermsCanceled):
+        return context.redirect("/admin/terms", f"Version {form.values['version']} has been canceled.")
     return context.render("terms_versions.html", "Terms of use", versions=await context.read_list("terms"))
 
 
@@ -23,7 +26,8 @@ async def list_versions(context: RequestContext) -> Response:
 async def publish(context: RequestContext) -> Response:
     """Publish a version. The form begins with the text that is in force."""
     in_force = (await context.read_list("terms", state="in_force")).items
-    latest = next((terms for terms in (await context.read_list("terms")).items if isinstance(terms, ListedTerms)), None)
+    versions = (await context.read_list("terms")).items
+    latest = next((terms for terms in versions if isinstance(terms, ListedTerms) and not terms.canceled_at), None)
     await context.note_shown("latest terms", latest)
     form = Form(
         context,
