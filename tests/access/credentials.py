@@ -88,6 +88,10 @@ class Credential:
         return "".join(filter(str.isdecimal, self.number)).lstrip("0")
 
     @property
+    def last_valid_on(self) -> date | None:
+        return self._combine().last_valid_on if self._statements else None
+
+    @property
     def is_sanctioned(self) -> bool:
         return bool(self._statements) and self._combine().is_sanction
 

@@ -177,6 +177,7 @@ def _can_renew(story: Story, account: Account) -> bool:
 @step(AccountRenewalRecorded, when=_can_renew)
 async def record_renewal(story: Story, account: Account) -> None:
     expires_on = story.site.today + story.choose(400, 3) * _DAY
+    expires_on = max(expires_on, account.credentials["csp"].value.last_valid_on or date.min)  # It cannot be shortened.
     fields = {"account_id": account.account_id, "administrator": CHIEF, "reason": "We saw the certificate."}
     subject = AccountsCredential(account.credentials["csp"], named=None, counts_while_waiting=False)
     await story.send(
