@@ -61,6 +61,14 @@ def list_ignored_fields(sent: Content, stored: Content) -> list[str]:
     return sorted(fields, key=MINOR_FIELDS.__contains__)
 
 
+def find_ignored_field(sent: Content, stored: Content) -> str | None:
+    """Return the first of ``list_ignored_fields``. It can usually be found without reading the original texts."""
+    fields = list_differing_fields(sent, stored)
+    if MINOR_FIELDS.issuperset(fields):
+        fields = list_ignored_fields(sent, stored)
+    return next(iter(fields), None)
+
+
 def _list_differing_details(one: Content, other: Content) -> list[str]:
     read_one, read_other = _read_fields(one.original), _read_fields(other.original)
     values = {field: (read_one(field), read_other(field)) for field in _DETAILS}
