@@ -8,5 +8,5 @@ CREATE TABLE error_subjects (
     ends_on TEXT NOT NULL,
     PRIMARY KEY (subject, seq, dispenser, prescription_number, filled_on)
 );
-CREATE INDEX open_errors_by_prescription ON open_errors (dispenser, ltrim(replace(prescription_number, ',', ''), '0'))
+CREATE INDEX open_errors_by_prescription ON open_errors (ltrim(replace(prescription_number, ',', ''), '0'), dispenser)
     WHERE corrected_at IS NULL;

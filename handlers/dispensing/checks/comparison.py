@@ -23,7 +23,7 @@ from handlers.dispensing.checks.differing import may_correct_quantity_or_date
 from handlers.dispensing.checks.register_checks import OUTDATED
 from messages.asap.validation_errors import Finding
 from store.contract import Transaction
-from store.dispensing import stored_fills
+from store.dispensing import stored_fills, submissions
 from store.dispensing.dispensations import Content
 from store.dispensing.record_batch import BATCH_RECORDS
 from store.dispensing.stored_fills import StoredVersion
@@ -94,16 +94,22 @@ async def _compare_page(
     stored = await stored_fills.load_fills(tx, {record.content.identity for sent in sent_fills for record in sent})
     doubtful = [sent for sent in sent_fills if not _is_plainly_in_effect(sent, stored[sent[0].content.identity])]
     histories = await stored_fills.load_histories(tx, _select_for_history(doubtful, stored))
+    void_seqs = {version.seq for history in histories.values() for version in history if not version.is_active}
+    reports = await submissions.load_reports(tx, void_seqs) if void_seqs else {}
+    file_voids = {seq for seq, report in reports.items() if report["verdict"] == "void"}
     differences: Differences = {}
     for sent in doubtful:
         differences.update(_compare_outdated(sent, stored, outdated))
-        differences.update(_compare_fill(sent, stored, histories))
+        differences.update(_compare_fill(sent, stored, histories, file_voids))
     return differences
 
 
 def _is_plainly_in_effect(sent: Sequence[SentRecord], stored: Sequence[StoredVersion]) -> bool:
     """Return True for the usual fill, which has one record and one change. False proves nothing."""
-    return len(sent) == len(stored) == 1 and _is_stored_exactly(sent[0], stored)
+    if not len(sent) == len(stored) == 1:
+        return False
+    may_undo_void = sent[0].status == stored[0].status == "new" and stored[0].content.revision > 1
+    return not may_undo_void and _is_stored_exactly(sent[0], stored)
 
 
 def _is_stored_exactly(sent: SentRecord, stored: Sequence[StoredVersion]) -> bool:
@@ -137,7 +143,7 @@ def _compare_outdated(
 
 
 def _compare_fill(
-    sent: Sequence[SentRecord], stored: VersionsByKey, histories: VersionsByKey
+    sent: Sequence[SentRecord], stored: VersionsByKey, histories: VersionsByKey, file_voids: Container[int]
 ) -> Iterator[tuple[SentRecord, Finding]]:
     """Yield the differences of one fill. A step is one of the submission's records about a part of that fill."""
     steps_by_part = defaultdict(list)
@@ -147,7 +153,7 @@ def _compare_fill(
     wanted_keys = {key for key, status in last_statuses.items() if status != "void"}
     wanted_parts = {part for part, steps in steps_by_part.items() if steps[-1].status != "void"}
     for steps in steps_by_part.values():
-        fill = StoredFill(stored[steps[-1].content.identity], histories, wanted_keys, wanted_parts)
+        fill = StoredFill(stored[steps[-1].content.identity], histories, wanted_keys, wanted_parts, file_voids)
         for record, finding in _compare_steps(steps, fill):
             if finding is not None:
                 yield record, finding

@@ -61,12 +61,12 @@ def list_ignored_fields(sent: Content, stored: Content) -> list[str]:
     return sorted(fields, key=MINOR_FIELDS.__contains__)
 
 
-def find_ignored_field(sent: Content, stored: Content) -> str | None:
-    """Return the first of ``list_ignored_fields``. It can usually be found without reading the original texts."""
+def find_ignored_field(sent: Content, stored: Content) -> str:
+    """Return the first of ``list_ignored_fields``, or an empty text. That rarely needs the original texts."""
     fields = list_differing_fields(sent, stored)
     if MINOR_FIELDS.issuperset(fields):
         fields = list_ignored_fields(sent, stored)
-    return next(iter(fields), None)
+    return next(iter(fields), "")
 
 
 def _list_differing_details(one: Content, other: Content) -> list[str]:

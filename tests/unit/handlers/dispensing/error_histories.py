@@ -137,6 +137,7 @@ class Outcome(NamedTuple):
     is_open: bool
     has_caution: bool
     """Whether each wrong report has a caution. If all are right, whether one has it."""
+    has_superseded_record: bool
 
 
 def _born_on(number):
@@ -167,7 +168,7 @@ async def play(store, cases):
     errors = {
         int(no) for (no,) in await rows(store, "SELECT prescription_number FROM open_errors WHERE corrected_at IS NULL")
     }
-    counted = await _read_counted(store)
+    counted, superseded = await _read_counted(store)
     outcomes = []
     for number, (history, reaction) in enumerate(cases, 1):
         shown, truth = counted[number], history.truth
@@ -178,13 +179,14 @@ async def play(store, cases):
         cautions = [
             name in doubled or (number in errors and await _has_caution(store, number, name, shown)) for name in names
         ]
-        outcomes.append(Outcome(history, reaction, shown == truth, number in errors, bool(cautions) and all(cautions)))
+        has_caution = bool(cautions) and all(cautions)
+        outcomes.append(Outcome(history, reaction, shown == truth, number in errors, has_caution, number in superseded))
     return outcomes
 
 
 async def _read_counted(store):
-    """Return what patient reports count of each prescription. An unmatched revision supersedes an older quantity (rule 93)."""
-    active = defaultdict(list)
+    """Return what reports count of each prescription, and those whose older quantity a revision supersedes (rule 93)."""
+    active, superseded = defaultdict(list), set()
     query = (
         "SELECT prescription_number, original, basis, revision FROM dispensations "
         "WHERE state = 'active' ORDER BY said_at, basis"
@@ -194,8 +196,9 @@ async def _read_counted(store):
         records = active[int(number)]
         if (basis, revision) == ("revise", 1) and [name for _, name, *_ in records] == [values[1]]:
             records.clear()
+            superseded.add(int(number))
         records.append(values)
-    return defaultdict(set, {number: set(records) for number, records in active.items()})
+    return defaultdict(set, {number: set(records) for number, records in active.items()}), superseded
 
 
 async def _has_caution(store, number, name, shown):
