@@ -191,15 +191,19 @@ class Operator:
         run(steps.step(1).inline("systemctl"))
         assert "\nactive" not in "\n" + self.server.attempt(f"systemctl is-active {' '.join(_SERVICES)}").stdout
         assert "\npmp\t" not in run(steps.step(1).inline("rabbitmqctl"))
+        self._remove_database()
+        self.load_backup()
+        run(steps.step(3).inline("pmp recover"), steps.step(4).inline("pmp doctor"), steps.step(5).inline("systemctl"))
+        run(*steps.step(6).lines(), steps.step(7).inline("pmp prove"))
+
+    def _remove_database(self) -> None:
+        run = self.server.run
         if self.has_postgres:
-            assert not run(*steps.step(1).lines("psql"), user="postgres").strip()
+            assert not run(*self.page("backup").section("Restore").step(1).lines("psql"), user="postgres").strip()
             create = self.page("install").section("Use PostgreSQL").lines("createdb")
             run("dropdb pmp", *create, user="postgres")
         else:
             run("rm /var/lib/pmp/pmp.db*")
-        self.load_backup()
-        run(steps.step(3).inline("pmp recover"), steps.step(4).inline("pmp doctor"), steps.step(5).inline("systemctl"))
-        run(*steps.step(6).lines(), steps.step(7).inline("pmp prove"))
 
     def load_backup(self) -> None:
         step = self.page("backup").section("Restore").step(2)
@@ -208,6 +212,8 @@ class Operator:
 
     def upgrade(self, archive: Path) -> None:
         self.back_up()
+        self.backup_before_upgrade = f"{self.backup}.before"
+        self.server.run(f"cp -a {self.backup} {self.backup_before_upgrade}")
         self.previous_version = self.version
         self.unpack_and_install(archive)
         run, steps = self.server.run, self.page("upgrade")
@@ -223,13 +229,25 @@ class Operator:
         run(self.page("upgrade-notes").section(f"Upgrading from {self.previous_version}").inline("pmp prove"))
 
     def roll_back(self) -> None:
-        """Go back from a stopped site, as after an upgrade that failed."""
-        self.server.run(self.page("upgrade").step(3).inline("systemctl"))
+        """Go back to the backup from before the upgrade. The ticket that was opened since then must survive."""
+        run, steps = self.server.run, self.page("upgrade").section("Roll back")
+        run(self.page("upgrade").step(3).inline("systemctl"))
         for file in (_SETTINGS, "/etc/pmp-portal/portal.toml", "/etc/pmp-sftp/sftp.toml"):
-            self.server.run(f"sed -i '1i setting_of_a_later_release = true' {file}")
-        commands = self.page("upgrade").section("Roll back").lines()
-        self.server.run(*(line.replace("VERSION", self.previous_version) for line in commands))
+            run(f"sed -i '1i setting_of_a_later_release = true' {file}")
+        run(*(line.replace("VERSION", self.previous_version) for line in steps.step(1).lines()))
         self.version = self.previous_version
+        refusal = self.server.attempt("pmp outbox list")
+        assert refusal.returncode == 78, f"The previous release opened the upgraded database:\n{refusal.stdout}"
+        self._remove_database()
+        self.backup = self.backup_before_upgrade
+        self.load_backup()
+        recovery = self.server.attempt(steps.step(3).inline("pmp recover"))
+        assert recovery.returncode == 1, recovery.stdout
+        run(steps.step(3).inline("pmp recover --checked"), *map(steps.step(4).inline, ("pmp topology", "pmp doctor")))
+        run(*self.page("upgrade").step(5).lines(), steps.step(5).inline("systemctl"))
+        run(*self.page("backup").section("Restore").step(6).lines())
+        self.back_up()
+        run(steps.step(7).inline("pmp prove"))
 
     def reboot(self) -> None:
         self.server.power_off()
