@@ -41,7 +41,7 @@ from messages.envelope import Envelope
 from messages.errors import Misconfigured
 from messages.sealing_key import Contents, SealingKey
 
-__all__ = ["LINK_MARK", "Contents", "SealBroken", "SealingKey", "Vault", "new_private_key"]
+__all__ = ["LINK_MARK", "Contents", "SealBroken", "Vault", "new_private_key"]
 
 _CONCURRENT_HASHES_MAX = 2  # each hash needs 64 MiB, and many logins at once must not use up the memory
 LINK_MARK = "link\0"

@@ -15,9 +15,9 @@ from structlog.testing import capture_logs
 from handlers.accounts.signed_in import describe_session_user
 from handlers.context import Context
 from handlers.digest import DigestContext, DigestEntry, Section, sections
-from handlers.history.sealing import make_key, public_part
 from handlers.program.roles import load_roles
 from messages.answer import Answer
+from messages.answer_sealing import make_key, public_part
 from messages.envelope import Envelope
 from messages.message import Message, sealed_fields
 from messages.session import SignedIn

@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from messages.patient import PatientMerged
 from messages.values.date_display import format_date

@@ -18,10 +18,10 @@ from unittest.mock import patch
 import structlog
 import time_machine
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.codec import Limits
 from messages.envelope import Envelope
 from messages.list import ListRequested

@@ -9,11 +9,12 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
-from handlers.secrets import SealingKey, Vault
+from handlers.secrets import Vault
 from messages.answer import Answer
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.history import AnswerKey, Criteria, HistoryRequested
 from messages.history_report import HistoryAnswer
+from messages.sealing_key import SealingKey
 from tests.helpers.live_folder import find_data_folder, read_files
 from tests.helpers.people import open_account
 from tests.helpers.records import bring, know_drugs, record

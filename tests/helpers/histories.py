@@ -7,8 +7,8 @@ from datetime import date, datetime, timedelta
 from typing import Any
 
 from handlers.context import Programme
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Refuse
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.codec import encode
 from messages.envelope import Envelope
 from messages.history import AnswerKey, Criteria, HistoryPersonChosen, HistoryRequested

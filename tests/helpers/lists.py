@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Refuse
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from tests.helpers.histories import SearchOffice, a_key
 

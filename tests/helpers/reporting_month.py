@@ -7,8 +7,8 @@ from collections.abc import Mapping
 from datetime import UTC, date, datetime, timedelta
 from typing import Any, Self
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.dispensation import DispensationRecordSubmitted, DispensationZeroReported
 from messages.history_report import HistoryReport
 from messages.list import ListPage, ListRequested

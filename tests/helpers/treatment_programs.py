@@ -7,12 +7,12 @@ from datetime import date, timedelta
 from functools import partial
 from typing import Any, Self
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.measures.quarters import DateRange
 from handlers.measures.study import Study, StudyReader
 from handlers.measures.study_codes import StudyKey
 from handlers.measures.study_rows import StudyRow
 from handlers.outcomes import DONE, Done, Refuse
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered
 from messages.history import HistoryActivityRequested, HistoryReportCollected, HistoryRequestDecided

@@ -10,10 +10,10 @@ from dataclasses import replace
 import pytest
 
 from handlers.context import Context
-from handlers.history.sealing import make_key, seal
 from handlers.outcomes import Defer, Done, Refuse
 from handlers.registry import handlers
 from messages import errors
+from messages.answer_sealing import make_key, seal
 from messages.events import SWEEP_EVENTS, events
 from messages.message import codes, collect_declared, kinds, publishes
 from messages.problems import GENERAL_TOPICS, list_refusal_codes, problems

@@ -18,8 +18,8 @@ from unittest.mock import patch
 
 import pytest
 
-from handlers.secrets import SealingKey
 from messages.envelope import JSON
+from messages.sealing_key import SealingKey
 from notifier.folder import read_folder
 from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.repository import ROOT

@@ -13,7 +13,7 @@ from pathlib import Path
 from zoneinfo import ZoneInfo
 
 from handlers.program.policy import Policy
-from handlers.secrets import SealingKey
+from messages.sealing_key import SealingKey
 from tests.helpers.console import real_time
 from tests.helpers.forked import Forked, run_pmp
 from tests.helpers.idle import until_idle

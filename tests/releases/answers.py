@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.envelope import ASAP, Envelope
 from messages.message import GROUPS, kinds
 from messages.samples import load_sample

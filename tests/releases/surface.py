@@ -46,7 +46,7 @@ from workers.web.specifications import openapi
 
 ROOT = Path(__file__).parents[2]
 CLIENT = (
-    "workers.client", "workers.history_client", "handlers.secrets:SealingKey", "handlers.history.sealing",
+    "workers.client", "workers.history_client", "messages.answer_sealing",
     "messages.answer", "messages.codec", "messages.errors", "messages.history_report",
 )  # fmt: skip
 """The modules that a portal in Python imports, besides those of the kinds."""
@@ -155,10 +155,9 @@ def _facts(owner, facts):
 
 def _client():
     """Yield the names in ``__all__``, with their signatures."""
-    for place in {*CLIENT, *(model.__module__ for model in kinds().values())}:
-        path, _, only = place.partition(":")
+    for path in {*CLIENT, *(model.__module__ for model in kinds().values())}:
         module = import_module(path)
-        for name in [only] if only else module.__all__:
+        for name in module.__all__:
             yield from _python(f"python {path}.{name}", getattr(module, name))
 
 

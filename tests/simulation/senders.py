@@ -12,13 +12,13 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import urlsplit
 
-from handlers.secrets import SealingKey
 from messages.answer import Answer
 from messages.codec import encode
 from messages.dispenser import DispenserRegistered
 from messages.envelope import JSON
 from messages.message import Message
 from messages.patient import PatientMerged, PatientSplit
+from messages.sealing_key import SealingKey
 from tests.helpers.mail_parser import parsed
 from tests.simulation.place import own_users
 from tests.simulation.sent import SENDERS, Sender, SentMessage

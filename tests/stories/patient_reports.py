@@ -5,8 +5,8 @@ from __future__ import annotations
 from datetime import date
 from typing import Any
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from messages.answer import Answer
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.history import AnswerKey, Criteria
 from messages.history_report import HistoryAnswer
 from messages.message import Message

@@ -11,12 +11,12 @@ from typing import Any, Self
 
 from pydantic import JsonValue
 
-from handlers.history.sealing import make_key, open_sealed, public_part
-from handlers.secrets import SealingKey
 from messages.answer import Answer
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.envelope import JSON
 from messages.list import ListPage, ListRequested
 from messages.message import Message
+from messages.sealing_key import SealingKey
 from workers.client import Publisher, new_message_id
 
 _TIMEOUT_SECONDS = 20.0

@@ -24,9 +24,9 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from joserfc.jwk import ECKey
 from pydantic_core import from_json, to_json
 
-from handlers.history.sealing import open_sealed, public_part
 from handlers.secrets import Contents
 from messages.answer import Answer
+from messages.answer_sealing import open_sealed, public_part
 from messages.codec import Limits, decode
 from messages.conduct import ConductReported
 from messages.envelope import JSON, Envelope

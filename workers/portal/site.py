@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime, tzinfo
 from pathlib import Path
 
-from handlers.secrets import SealingKey
+from messages.sealing_key import SealingKey
 from workers.client import Publisher
 
 

@@ -19,8 +19,8 @@ from typing import NamedTuple
 import structlog
 from yarl import URL
 
-from handlers.secrets import SealingKey
 from messages.errors import BrokerAway, Misconfigured, NotAuthorised, Permanent
+from messages.sealing_key import SealingKey
 from workers.broker.connection import CertificateUnusable
 from workers.client import Publisher
 

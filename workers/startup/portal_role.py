@@ -15,8 +15,9 @@ from importlib.util import find_spec
 from pathlib import Path
 from urllib.parse import urlsplit
 
-from handlers.secrets import SealingKey, Vault
+from handlers.secrets import Vault
 from messages.errors import Misconfigured
+from messages.sealing_key import SealingKey
 from workers.broker.connection import refuse_wrong_login
 from workers.broker.intake import CHECK_SECONDS
 from workers.client import Publisher

@@ -27,7 +27,6 @@ from typing import Any, TypeVar
 
 import structlog
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handlers
@@ -40,6 +39,7 @@ from messages.account import (
     AccountPasswordSet,
     AccountTermsAccepted,
 )
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.codec import Limits, decode
 from messages.delegate import DelegateConfirmed
 from messages.envelope import Envelope

@@ -18,11 +18,11 @@ from typing import Any, get_args
 
 import structlog
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from handlers.sweeps import Sweep, sweeps
 from messages import account as account_messages
 from messages import dispenser as dispenser_messages
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.dispensation import (
     DispensationFileSubmitted,
     DispensationRecordsSubmitted,

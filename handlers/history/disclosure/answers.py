@@ -19,9 +19,9 @@ from handlers.context import HandlerContext
 from handlers.history.contents.pharmacies import UNNAMED_PREFIX
 from handlers.history.contents.visibility import refuse_treatment_programs
 from handlers.history.disclosure.copies import encrypt_copy, open_copy
-from handlers.history.sealing import read_public_key, seal
 from handlers.outcomes import Done, Refuse
 from handlers.patients.views import record_listed_persons
+from messages.answer_sealing import read_public_key, seal
 from messages.errors import Invalid, Misconfigured
 from messages.history import AnswerKey
 from messages.history_report import AnswerOutcome, HistoryAnswer

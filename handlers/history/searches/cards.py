@@ -16,10 +16,10 @@ from pydantic import JsonValue
 from handlers.context import HandlerContext
 from handlers.history.disclosure.answers import validate_reply_key
 from handlers.history.disclosure.permission import check_can_answer
-from handlers.history.sealing import seal
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.keys import keyed_hash
 from handlers.registry import ReplyPolicy, handles
+from messages.answer_sealing import seal
 from messages.card import CardChecked, CardListLoaded, CardRosterReceived, CardUnlistedEnded
 from messages.history_report import HistoryAnswer
 from messages.results import EndedCards

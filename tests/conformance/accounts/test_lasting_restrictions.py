@@ -6,11 +6,11 @@ from dataclasses import replace
 import pytest
 
 from handlers.context import Context
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Refuse
 from handlers.program.roles import load_roles
 from handlers.rights.users import is_barred, resolve_actor
 from messages.account import AccountDeactivated, AccountReinstated
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.credential import CredentialChanged
 from messages.list import ListPage, ListRequested
 from messages.session import SessionLaunched, UserIdentifier, session_hash

@@ -4,7 +4,6 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import DONE
 from messages.account import (
     AccountChangeDecided,
@@ -15,6 +14,7 @@ from messages.account import (
     AccountProfileChanged,
     AccountRoleRequested,
 )
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.import_ import ImportAccounts, ImportedAccount
 from messages.list import ListPage, ListRequested
 from messages.registration import Applicant

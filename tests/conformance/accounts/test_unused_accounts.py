@@ -8,9 +8,9 @@ from datetime import date, timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import DONE, Done
 from messages.account import AccountDeactivated, AccountLoginSucceeded
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.approval import ApprovalFollowedUp, DoneTask
 from messages.delegate import DelegateConfirmed
 from messages.list import ListRequested

@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done, Refuse
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.card import Card, CardChecked, CardListLoaded, CardRosterReceived, CardUnlistedEnded
 from messages.message import kinds
 from store.contract import Store

@@ -7,8 +7,8 @@ import pytest
 
 from handlers.digest import DigestContext
 from handlers.history.digest import unusual_use
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.reviews.digest import queries_refused
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.history import HistoryRequested
 from messages.list import ListPage, ListRequested
 from tests.helpers.histories import SearchOffice, a_key

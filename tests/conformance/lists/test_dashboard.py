@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import Done
 from messages.account import AccountDeactivated
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.approval import ApprovalFollowedUp
 from messages.conduct import ConductReported
 from messages.list import ListRequested

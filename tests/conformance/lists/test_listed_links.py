@@ -6,8 +6,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import DONE
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.approval import ApprovalSupervisorDecided
 from messages.delegate import DelegateConfirmed, DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.list import ListPage, ListRequested

@@ -2,7 +2,7 @@
 
 from datetime import date, timedelta
 
-from handlers.history.sealing import make_key, open_sealed, public_part
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice

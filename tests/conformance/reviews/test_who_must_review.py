@@ -5,8 +5,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.program.policy import Policy
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from tests.helpers.databases import change
 from tests.helpers.histories import OFFICE, SearchOffice

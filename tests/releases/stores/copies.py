@@ -29,7 +29,7 @@ from pathlib import Path
 
 import asyncpg
 
-from handlers.history.sealing import make_key, open_sealed, public_part
+from messages.answer_sealing import make_key, open_sealed, public_part
 from handlers.secrets import Vault
 from messages.codec import Limits
 from messages.envelope import Envelope

@@ -7,9 +7,9 @@ from dataclasses import dataclass, field
 from datetime import date
 from typing import Any
 
-from handlers.history.sealing import make_key, public_part
 from messages import account as a
 from messages.answer import Answer
+from messages.answer_sealing import make_key, public_part
 from messages.delegate import DelegateUnlinked
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserRegistered

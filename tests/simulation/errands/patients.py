@@ -5,10 +5,10 @@ from __future__ import annotations
 from dataclasses import replace
 from datetime import date
 
-from handlers.history.sealing import make_key, public_part
 from messages import history as h
 from messages import patient as p
 from messages.account import AccountCaseClosed, AccountReinstated, AccountSuspended
+from messages.answer_sealing import make_key, public_part
 from messages.approval import ApprovalAgencyListReceived, ListedPerson
 from messages.history_report import Proposal
 from messages.review import ReviewCaseOpened, ReviewRequested

@@ -12,8 +12,9 @@ import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
-from handlers.secrets import SealingKey, new_private_key
+from handlers.secrets import new_private_key
 from messages.errors import Misconfigured
+from messages.sealing_key import SealingKey
 from tests.helpers.site import SEALING_KEY
 from workers.local.rabbitmq import IMAGE
 from workers.settings import load_settings

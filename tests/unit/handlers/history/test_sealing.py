@@ -7,7 +7,7 @@ import json
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part, read_public_key, seal
+from messages.answer_sealing import make_key, open_sealed, public_part, read_public_key, seal
 from messages.errors import Invalid, Malformed
 
 ANSWER = '{"outcome": "complete", "patient": "Robin Exämple"}'

@@ -5,9 +5,9 @@ from email import message_from_bytes, policy
 
 import pytest
 
-from handlers.history.sealing import make_key, open_sealed, public_part
 from handlers.outcomes import DONE, Done
 from messages.account import AccountDeactivated, AccountReinstated, AccountTermsPublished
+from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.credential import CredentialChanged
 from messages.history import AnswerKey
 from messages.list import ListedRegistration, ListPage, ListRequested

@@ -16,9 +16,10 @@ from hypothesis import given
 from hypothesis import strategies as st
 from nacl.public import PublicKey, SealedBox
 
-from handlers.secrets import SealBroken, SealingKey, Vault, new_private_key
+from handlers.secrets import SealBroken, Vault, new_private_key
 from messages.envelope import Envelope
 from messages.errors import Misconfigured
+from messages.sealing_key import SealingKey
 from tests.unit.handlers.bench import example_programme
 
 pytestmark = pytest.mark.concurrent

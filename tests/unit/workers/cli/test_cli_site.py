@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from handlers.secrets import SealingKey, Vault
+from handlers.secrets import Vault
+from messages.sealing_key import SealingKey
 from notifier.catalog import load_catalog
 from notifier.folder import read_folder
 from tests.unit.workers.cli.filled_store import Pmp

@@ -7,7 +7,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from handlers.history.sealing import make_key, public_part
+from messages.answer_sealing import make_key, public_part
 from messages.codec import encode
 from messages.errors import BrokerAway, StoreAway
 from messages.list import ListRequested
