@@ -13,7 +13,7 @@ from store.history.fills import Position
 from store.history.requests import Request, request_from_row
 
 _PRESCRIBER_KEYS: Final = ("entered", "names")
-"""These keys of a subject have their own column, so that release 0.8.0 can still read the approval after a rollback."""
+"""These keys of a subject have their own column."""
 
 
 class CollectedPage(NamedTuple):
