@@ -33,10 +33,6 @@ SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quie
 FROM clinical_alerts
 WHERE patient_id {in texts :patients}
 
--- name: raise_clinical
-INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill)
-VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill)
-
 -- name: put_clinical
 -- Rule 29: Stores a clinical alert, or its current state. A stored alert keeps viewed_on, which a search may just have set.
 INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill,

@@ -57,13 +57,6 @@ WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state IN
 UPDATE delegate_links SET state = 'ended', decided_at = :ended_at
 WHERE delegate_id = :delegate_id AND state IN ('asked', 'approved')
 
--- name: roster
--- Rule 23: The delegates who may act for a supervisor, page by page.
-SELECT account_id, email, first_name, last_name FROM delegate_links
-JOIN accounts ON account_id = delegate_id AND accounts.state IN ('active', 'suspended')
-WHERE supervisor_id = :supervisor_id AND delegate_links.state = 'approved' AND account_id > :after_id
-ORDER BY account_id LIMIT :most
-
 -- name: of_account
 -- Rule 23: The links that the list ``delegates`` shows to an account. The other side may be an applicant or a closed account.
 SELECT l.state, l.delegate_id, coalesce(d.email, r.email) AS delegate_email, coalesce(d.state, 'applicant') AS delegate_state,

@@ -139,3 +139,10 @@ UPDATE dispensers SET has_type_none = :has_type_none WHERE dispenser = :dispense
 
 -- name: treatments.unmark
 DELETE FROM stale_patients WHERE patient_key = :patient_key AND marks = :marks
+
+-- name: alerts.raise_clinical
+INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill)
+VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill)
+
+-- name: proposals.pass_to
+UPDATE projections SET passed_seq = :upto WHERE name = 'proposals'
