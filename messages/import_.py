@@ -338,11 +338,13 @@ class ImportedDispenser(LenientRow):
     exempt_from_on: Day | None = None
     exempt_to_on: Day | None = None
     closed_weekdays: ClosedWeekdays | None = None
+    protected_numbers: Annotated[tuple[Annotated[ShortLine, AfterValidator(normalize_identifier)], ...], Items(50)] = ()
+    """Its current or former numbers whose fills may be an opioid treatment program's, and are hidden from law enforcement."""
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
-        """Never drop the facility, which may protect patients, or part of an exemption, which would make it permanent."""
-        return not name.startswith(("facility", "exempt")) and super().can_lack(name, cells)
+        """Never drop what may protect patients, or part of an exemption, which would make it permanent."""
+        return not name.startswith(("facility", "protected", "exempt")) and super().can_lack(name, cells)
 
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:

@@ -7,10 +7,15 @@ import pytest
 
 from handlers.history.contents.cautions import check_cutover
 from handlers.program.policy import Policy
+from handlers.switching.exports import TABLES
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.history import Period
+from messages.message import GROUPS
+from store.dispensing.number_holders import find_treatment_numbers
+from store.switching import exports
 from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, NPI, OTHER, by_npi, many, row
 from tests.helpers.vendor import rows_in, spreadsheet
+from tests.portal.in_process import DirectPublisher, portal_in
 from workers.command_support.errors import WrongUse
 
 GOOD, BAD = row("A"), row("A", quantity="thirty")
@@ -77,3 +82,27 @@ async def test_a_new_fill_of_a_sold_program_needs_its_dea_number(operator, facil
     assert (await operator.imports(table, extracted_at=LAST))[0] == (0 if new_fills else 1)
     expected = [(DEA, "KNOWN"), (DEA, "SELLER"), (OTHER, "BUYER"), *new_fills]
     assert await operator.active("dispenser, prescription_number") == expected
+
+
+@pytest.mark.parametrize("is_sold", [False, True])
+async def test_an_export_keeps_the_protection_of_a_possible_or_sold_program(operator, tmp_path_factory, is_sold):
+    entry = {"name": "Elm", "dispenser_kind": "pharmacy", "contact_email": "elm@example.org"}
+    await operator.sends(DispenserRegistered(dea=DEA, facility="treatment_programme" if is_sold else None, **entry))
+    await operator.imports([row("A", **{"dispenser.details.type": "05"})])
+    if is_sold:
+        await operator.sends(
+            DispenserChanged(dispenser=DEA, dea=OTHER, facility="none", keeps_protection=False, **entry)
+        )
+
+    async def export(tx):
+        rows = await exports.DISPENSERS.rows(tx, None, (date.min, date.max))
+        return await TABLES["dispensers"].lines_of(tx, rows, Policy())
+
+    (line,) = await operator.portal.store.read(export)
+
+    rights = {"publishers": {"test": ("*", "import.*")}, "speaks_for": {"test": GROUPS}}
+    async with portal_in(tmp_path_factory.mktemp("new"), None, **rights) as portal:
+        operator.publisher = DirectPublisher("test", portal.processor, portal.counted)
+        await operator.imports_table("dispensers", dict(zip(TABLES["dispensers"].header, line, strict=True)))
+        await operator.imports([row("A")])
+        assert await portal.store.read(lambda tx: find_treatment_numbers(tx, [DEA, OTHER])) == {DEA}
