@@ -43,7 +43,7 @@ _KINDS_BY_REASON = {
         "dispenser.exemption_ended dispenser.sender_contact_set"
     ),
     "It is about fills or reviews, which the correction test covers.": (
-        "import.comparison import.fills import.reviews import.withdrawal review.recorded"
+        "import.comparison import.fills import.fills_finished import.reviews import.withdrawal review.recorded"
     ),
     "It only writes to the audit trail or sends emails.": "import.invitations import.started",
 }
