@@ -28,9 +28,10 @@ async def _confirm_the_wrong_date(stage, moment):
 def _starts_once(wrong_by, *, sweeps=False):
     async def cause(stage):
         await stage.stop()
-        process = await stage.start("run", clock_wrong_by=wrong_by)
         if sweeps:
             await _confirm_the_wrong_date(stage, stage.now() + wrong_by)
+        process = await stage.start("run", clock_wrong_by=wrong_by)
+        if sweeps:
             await until(lambda: f'"on": "{(stage.now() + wrong_by).year}' in stage.said(process), "a sweep runs")
         await stage.later()
         await stage.stop()
