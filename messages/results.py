@@ -5,6 +5,8 @@ from __future__ import annotations
 from datetime import date, datetime
 from typing import Literal
 
+from pydantic import JsonValue
+
 from messages.answer import Status
 from messages.asap.report import Verdict
 from messages.asap.severities import Severity
@@ -15,7 +17,9 @@ class SealedResult(Result):
     """The result of a message with an `answer_key`."""
 
     sealed: str | None = None
-    """A JWE in compact form, encrypted to `answer_key`. It is absent only if `outcome` is present."""
+    """A JWE in compact form, encrypted to `answer_key`. It is absent only if `outcome` or `page` is present."""
+    page: dict[str, JsonValue] | None = None
+    """The `ListPage` of a public list that was requested without a key."""
     request_id: str | None = None
     outcome: Literal["deferred"] | None = None
     """The request is pending an administrator's decision or, with `retry_at`, was not run."""
