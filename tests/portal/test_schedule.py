@@ -58,8 +58,13 @@ async def test_a_pasted_name_finds_the_patient_and_earns_the_review(portal, is_k
     browser = await paste(portal, await portal.person(DELEGATE, supervisor=doctor), "\n".join(["Patient\tDOB", *rows]))
     for number, (name, _) in enumerate(patients):
         await (browser.press("Next patient") if number else browser.press(START, CONFIRMED))
-        assert browser.title.startswith(" ".join(name) if is_known else "No matching patient")
-        assert ("is different" in browser.text) is (is_known and name[0] == "Grace")
+        if is_known and " " in "".join(name):  # A double name is divided in another way, so it costs a click.
+            assert browser.title == "Select the patient"
+            await browser.press("View report", {"Patient": [" ".join(name)]})
+            assert browser.title.startswith(" ".join(name))
+        else:
+            assert browser.title.startswith(" ".join(name) if is_known else "No matching patient")
+            assert ("is different" in browser.text) is (is_known and name[0] == "Grace")
     for name, born in [*patients, (("Not", "Searched"), {})]:
         today = {"written_on": portal.today.isoformat(), "days_supply": 5, "product_id": OPIOID}
         await fills(portal, doctor, *name, (0,), patient=born, **today)
@@ -172,14 +177,26 @@ async def test_a_candidate_is_compared_with_every_searched_name_and_a_corrected_
     assert (await browser.press("Next patient (3 left)")).title.startswith("Gail Gault")
 
 
-async def test_correcting_only_the_date_of_birth_keeps_the_other_readings_of_the_name(portal):
+@pytest.mark.parametrize(
+    ("pasted", "stored", "title"),
+    [
+        ("Mary Anne Walsh", ("Anne", "Walsh", None), "Select the patient"),
+        ("Brown, Robert P.", ("Robert", "Brown", "Edward"), "Select the patient"),
+        ("Brown, Robert E.", ("Robert", "Brown", "Edward"), "Robert"),
+    ],
+)
+async def test_a_row_opens_only_a_patient_who_fits_its_whole_name(portal, pasted, stored, title):
     doctor = await portal.person()
-    await fills(portal, doctor, "Ines", "Garcia")
-    browser = await paste(portal, doctor, "Patient\tDOB\nInes Garcia Lopez\t3/9/1917")
+    first, last, middle = stored
+    await fills(portal, doctor, first, last, patient={"middle_name": middle})
+    browser = await paste(portal, doctor, f"Patient\tDOB\n{pasted}\t3/9/1971")
+    assert (await browser.press(START, CONFIRMED)).title.startswith(title)
+
+
+async def test_correcting_the_date_of_birth_keeps_the_middle_name_and_the_sex(portal):
+    browser = await paste(portal, await portal.person(), "Patient\tDOB\tSex\nBrown, Robert Paul\t3/9/1917\tM")
     await (await browser.follow("Correct line 2")).press("Save", {"Date of birth": (3, 9, 1971)})
-    assert (await browser.press(START, CONFIRMED)).title.startswith("Ines Garcia")
-    await (await browser.open("/schedule")).follow("Correct line 2")
-    assert "Also searched as" not in (await browser.press("Save", {"Last name": "Ruiz"})).text
+    assert "Middle name: Paul Sex: M March 9, 1971" in browser.text
 
 
 async def test_an_earlier_page_or_a_second_tab_skips_nobody_and_obeys_a_later_answer(portal):

@@ -17,6 +17,12 @@ class Entry:
     born: str = ""
     """The cell with the date of birth."""
     is_last_first: bool = False
+    middle_name: str = ""
+    """The cell with the middle name or its initial, if it has its own."""
+    sex: str = ""
+    """The cell with the sex."""
+    unclear_letter: str = ""
+    """An F or M after the name in a list without a header, which may be an initial or the sex."""
     provider: str | None = None
     """Who will see the patient, or None if the line has no cell for that."""
     problem: str = ""

@@ -20,7 +20,6 @@ _ASIDE: Final = re.compile(
     re.VERBOSE,
 )
 """A nickname or a record number beside the name."""
-_ASIDE_LABEL: Final = re.compile(r"^(?:aka|goes by|prefers|(?:legal|preferred)(?: name)?):? ", re.IGNORECASE)
 _VISIT: Final = r"follow[ -]?up|f/u|new (?:patient|pt)|(?:meds? )?refill|recheck|consult|checkup|telehealth"
 _PREFIX: Final = re.compile(
     rf"^(?:(?:{TIME}|\d+[.)]? |[-•·] |\*|(?:{_VISIT}) |(?:patient|pt|name|patient name):) *)+", re.IGNORECASE
@@ -53,7 +52,6 @@ _SUFFIXES: Final = frozenset({"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th"
 _PARTICLES: Final = frozenset("da de del della den der di dos du la las le los mc san st van von".split())
 _NAME_WORD: Final = re.compile(r"['‘’]?[^\W\d_](?:[^\W\d_]|['‘’ʼ`.‐-])*")
 """Letters of any alphabet, with apostrophes, periods and hyphens."""
-_ONE_OR_TWO_WORDS: Final = re.compile(r"[^\W\d_][^\s\d,]+(?: [^\s\d,]+)?")
 _ABBREVIATION: Final = re.compile(r"[A-Z]{2,3}")
 _PARTICLE_CHARS_MAX: Final = 3
 """A lowercase word of up to this length may be a particle that is not listed, such as "bin"."""
@@ -106,26 +104,6 @@ def _has_remark(words: list[str]) -> bool:
 def _is_ordinary_word(word: str) -> bool:
     may_be_particle = len(word) <= _PARTICLE_CHARS_MAX or word in _PARTICLES
     return word.islower() and word.isalpha() and not may_be_particle
-
-
-def find_names_in_asides(text: str) -> list[str]:
-    """Return the names in quotation marks or parentheses, but no record number, initial or remark."""
-    asides = [_ASIDE_LABEL.sub("", aside[1:-1].strip()) for aside in _ASIDE.findall(text)]
-    return [aside for aside in asides if _may_be_nickname(aside) and not _is_written_like_note(aside, text)]
-
-
-def _may_be_nickname(aside: str) -> bool:
-    try:
-        return bool(_ONE_OR_TWO_WORDS.fullmatch(aside) and split_name_cell(aside))
-    except Mistake:
-        return False
-
-
-def _is_written_like_note(aside: str, text: str) -> bool:
-    """Return whether an aside is a phrase such as "Spanish interpreter", or a code such as "PREMED" beside "Ana"."""
-    is_phrase = " " in aside and aside.rsplit(maxsplit=1)[-1].islower()
-    is_code = aside.isupper() and not text.isupper()
-    return is_phrase or is_code
 
 
 def strip_extras(cell: str) -> str:

@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final
 
@@ -26,6 +27,7 @@ _RECORD_NUMBER: Final = re.compile(r"\d|mrn\b", re.IGNORECASE)
 _NUMBER_BESIDE_WORD: Final = re.compile(r"^\d+ | \d+$")
 """For example, "Room 12"."""
 _INITIAL_OR_SEX: Final = re.compile(r"[A-Z]\.?")
+_SEX_AFTER_WORD: Final = re.compile(r"(?<=\w\w)[ ,]+([FM])$")
 _SUFFIX: Final = re.compile(r"[JS]r\.?|I{2,3}|IV", re.IGNORECASE)
 
 
@@ -51,10 +53,11 @@ def read_plain_line(line: Line) -> Entry | None:
     is_date_at_an_end = born in (cells[0], cells[-1])
     if not is_date_at_an_end:
         return None
-    names = _drop_initial_and_suffix([cell for cell in cells if cell != born])
+    names, letter = _split_off_letter(_drop_suffix([cell for cell in cells if cell != born]))
     if not _is_one_name(names):
         return None
-    return Entry(line, names=tuple(names), born=born, is_last_first=len(names) == 2)
+    entry = Entry(line, names=tuple(names), born=born, is_last_first=len(names) == 2)
+    return replace(entry, unclear_letter=letter) if letter in ("F", "M") else replace(entry, middle_name=letter)
 
 
 def _drop_phones_and_row_number(cells: Sequence[str]) -> list[str]:
@@ -63,13 +66,19 @@ def _drop_phones_and_row_number(cells: Sequence[str]) -> list[str]:
     return remaining[1:] if has_row_number else remaining
 
 
-def _drop_initial_and_suffix(cells: list[str]) -> list[str]:
-    """Return the cells without a suffix such as "Jr.", and without a single letter after a complete name."""
-    if cells and _INITIAL_OR_SEX.fullmatch(cells[-1]):
-        follows_complete_name = len(cells) == 3 or "," in cells[0]
-        if follows_complete_name:
-            cells = cells[:-1]
+def _drop_suffix(cells: list[str]) -> list[str]:
     return [cell for cell in cells if not _SUFFIX.fullmatch(cell)] if len(cells) > 1 else cells
+
+
+def _split_off_letter(cells: list[str]) -> tuple[list[str], str]:
+    """Return the cells of a name, and the single letter after it if it is complete without that."""
+    if not cells:
+        return cells, ""
+    if _INITIAL_OR_SEX.fullmatch(cells[-1]) and (len(cells) == 3 or "," in cells[0]):
+        return cells[:-1], cells[-1]
+    if sex := _SEX_AFTER_WORD.search(cells[-1]):
+        return [*cells[:-1], cells[-1][: sex.start()]], sex[1]
+    return cells, ""
 
 
 def _is_one_name(cells: Sequence[str]) -> bool:

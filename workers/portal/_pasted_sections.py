@@ -15,7 +15,15 @@ from typing import Final
 from workers.portal._pasted_entries import Entry
 from workers.portal._pasted_plain_lists import read_plain_line
 from workers.portal.pasted_dates import find_dates, is_near, parse_past_date
-from workers.portal.pasted_headers import Columns, find_repeated_columns, is_about_other_person, read_header
+from workers.portal.pasted_headers import (
+    MIDDLE_NAME_LABEL,
+    SEX_LABEL,
+    Columns,
+    find_only_column,
+    find_repeated_columns,
+    is_about_other_person,
+    read_header,
+)
 from workers.portal.pasted_names import is_name, may_be_full_name
 from workers.portal.pasted_table import Line
 
@@ -93,9 +101,18 @@ class _RowReader:
             names=tuple(line.get_cell(position) for position in self._columns.names),
             born=line.get_cell(self._columns.born),
             is_last_first=self._columns.is_last_first,
+            middle_name=self._read_labeled_cell(line, MIDDLE_NAME_LABEL),
+            sex=self._read_labeled_cell(line, SEX_LABEL),
             provider=self._read_provider(line),
             has_second_patient=has_second_patient,
         )
+
+    def _read_labeled_cell(self, line: Line, label: re.Pattern[str]) -> str:
+        """Return the cell under a label. Surplus cells after the date of birth may have shifted the later ones."""
+        position = find_only_column(self._header, label)
+        if position is None or (len(line.cells) > self._regular_width and position > self._columns.born):
+            return ""
+        return line.get_cell(position)
 
     def _may_be_shifted(self, line: Line) -> bool:
         """Return whether a line with more or fewer cells than usual may have something else in the patient's columns.

@@ -17,7 +17,9 @@ from workers.portal.pasted_table import Line
 _PATIENT_WORDS: Final = ("patients", "patient", "pat", "pt", "client", "member", "person", "child", "resident")
 """What a label calls the patient."""
 _PATIENT_PREFIX: Final = rf"({'|'.join(_PATIENT_WORDS)})?(legal)?"
-"""A label may have this before any of the next four patterns."""
+"""A label may have this before any of the patterns for a name, the sex or the date of birth."""
+MIDDLE_NAME_LABEL: Final = re.compile(r"middle(name|initial|init)?|namemiddle|mname|mi")
+SEX_LABEL: Final = re.compile(r"(age|birth)?(sex|gender)(age|atbirth)?")
 _LAST_NAME_LABEL: Final = re.compile(r"last|lastname|namelast|lname|surname|familyname")
 _FIRST_NAME_LABEL: Final = re.compile(r"first|firstname|namefirst|fname|givenname")
 _FULL_NAME_LABEL: Final = re.compile(r"(fullname|name)?(lastfirst(mi?|middle)?)?")
@@ -106,6 +108,12 @@ def find_repeated_columns(header: Line, position: int) -> list[int]:
     labels = [_keep_letters(cell) for cell in header.cells]
     own_label = _keep_letters(header.get_cell(position))
     return [other for other, label in enumerate(labels) if label and label == own_label and other != position]
+
+
+def find_only_column(header: Line, label: re.Pattern[str]) -> int | None:
+    """Return the column with this label, unless there are several, of which one may be another person's."""
+    positions = _find_columns(header, label)
+    return positions[0] if len(positions) == 1 else None
 
 
 def is_about_other_person(label: str) -> bool:

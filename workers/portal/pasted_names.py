@@ -1,17 +1,14 @@
 """Read a patient's name from a pasted list.
 
-A schedule does not say whether "Mary Ann" is one first name, or a first and a middle name. A search for a new patient is
-credited only under the name that the pharmacy reports (rule 106), so a name is searched in each way that it can be read.
-Swapping the first and the last name changes neither the search nor the credit.
+A name is read once, into the fields of Patient search. If "Mary Ann" is one first name instead of a first and a middle name, the
+search offers that patient, and the user selects her. No second reading is searched, because it could be another person's name.
 """
 
 from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from messages.history import OTHER_NAMES_MAX, OtherName
 from workers.portal._pasted_name_cells import (
-    find_names_in_asides,
     is_initial,
     join_particles,
     split_name_cell,
@@ -34,15 +31,11 @@ _TOO_MANY_WORDS: Final = (
 
 
 class Name(NamedTuple):
-    """One way to read a name."""
+    """A name as Patient search takes it."""
 
     last: str
     first: str
     middle: str | None = None
-
-    def to_other_name(self) -> OtherName:
-        """Return the name as an additional one of a search."""
-        return OtherName(last_name=self.last, first_name=self.first, middle_name=self.middle)
 
 
 def is_name(cell: str) -> bool:
@@ -71,119 +64,60 @@ def is_order_unclear(cells: list[str]) -> bool:
     return any(words[0].isupper() and not is_initial(words[0]) for words in long_names)
 
 
-def read_names(*cells: str, is_last_first: bool = False) -> list[Name]:
-    """Return the ways to read a name in one cell or in two, the most likely first.
+def read_name(*cells: str, is_last_first: bool = False) -> Name:
+    """Return the name in one cell or in two.
 
     ``is_last_first`` gives the order of two cells, or of the words in one. A comma always follows the last name.
 
     Raises:
         Mistake: the cells are no complete name.
     """
-    if len(cells) == 1:
-        readings = _read_one_cell(cells[0], is_last_first=is_last_first)
-    else:
-        readings = _read_two_cells(cells, is_last_first=is_last_first)
-    return list(dict.fromkeys(readings))[: 1 + OTHER_NAMES_MAX]
-
-
-def _read_one_cell(cell: str, *, is_last_first: bool) -> list[Name]:
-    parts = split_name_cell(cell)
-    if not parts:
-        raise Mistake(_NO_NAME)
-    if len(parts) == 1:
-        readings = _read_without_comma(parts[0], is_last_first=is_last_first)
-        return _add_asides(readings, last_text="", given_text=cell)
-    last_words, *given_parts = parts
-    readings = _read_known_order(last_words, given_words=[word for part in given_parts for word in part])
-    last_text, _, given_text = cell.partition(",")
-    if not given_text:  # The parts were separated in another way, as in RIVERA^ANA.
-        return _add_asides(readings, last_text="", given_text=cell)
-    return _add_asides(readings, last_text=last_text, given_text=given_text)
-
-
-def _read_two_cells(cells: tuple[str, ...], *, is_last_first: bool) -> list[Name]:
     parsed_cells = [split_name_cell(cell) for cell in cells]
     if not any(parsed_cells):
         raise Mistake(_NO_NAME)
-    if not all(parsed_cells):
+    if len(cells) == 2:
+        return _read_two_cells(*(parsed_cells if is_last_first else reversed(parsed_cells)))
+    first_part, *other_parts = parsed_cells[0]
+    if other_parts:
+        return _read_known_order(first_part, given_words=[word for part in other_parts for word in part])
+    return _read_without_comma(first_part, is_last_first=is_last_first)
+
+
+def _read_two_cells(last_parts: list[list[str]], given_parts: list[list[str]]) -> Name:
+    """Keep a first name that has its own cell whole. Only initials at its end are a middle name."""
+    if not last_parts or not given_parts:
         raise Mistake(_INCOMPLETE)
-    if any(len(parts) > 1 for parts in parsed_cells):
+    if len(last_parts) > 1 or len(given_parts) > 1:
         raise Mistake(_TOO_MANY_WORDS)
-    last_text, given_text = cells if is_last_first else reversed(cells)
-    last_parts, given_parts = parsed_cells if is_last_first else reversed(parsed_cells)
-    readings = _read_known_order(last_words=last_parts[0], given_words=given_parts[0])
-    return _add_asides(readings, last_text=last_text, given_text=given_text)
+    return _read_known_order(last_parts[0], given_parts[0], first_names_max=_GIVEN_NAMES_MAX)
 
 
-def _add_asides(readings: list[Name], *, last_text: str, given_text: str) -> list[Name]:
-    """Add readings with the names in parentheses or quotes. "Lane, Bob (Robert)" does not say which is the legal one."""
-    with_other_first = [Name(name.last, first) for first in find_names_in_asides(given_text) for name in readings]
-    with_other_last = [Name(last, name.first) for last in find_names_in_asides(last_text) for name in readings]
-    return [*readings, *with_other_first, *with_other_last]
-
-
-def _read_known_order(last_words: list[str], given_words: list[str]) -> list[Name]:
-    """Return the name with all of its given names as the first name, and then with fewer of them."""
-    given = _list_spelled_names(given_words)
-    if not given:
+def _read_known_order(last_words: list[str], given_words: list[str], *, first_names_max: int = 1) -> Name:
+    """Divide the given names into the first and the middle name. In "J. Robert", the initial stays in the first name."""
+    given = join_particles(given_words)
+    spelled_positions = [position for position, name in enumerate(given) if not is_initial(name)]
+    if not spelled_positions:
         raise Mistake("The first name is only an initial. Write it out.")
-    if len(given) > _GIVEN_NAMES_MAX or len(_list_spelled_names(last_words)) > _LAST_NAMES_MAX:
+    if len(spelled_positions) > _GIVEN_NAMES_MAX or len(_list_spelled_names(last_words)) > _LAST_NAMES_MAX:
         raise Mistake(_TOO_MANY_WORDS)
-    return [
-        Name(last=" ".join(last_words), first=" ".join(given[:count]), middle=" ".join(given[count:]) or None)
-        for count in range(len(given), 0, -1)
-    ]
+    end = spelled_positions[:first_names_max][-1] + 1
+    return Name(last=" ".join(last_words), first=" ".join(given[:end]), middle=" ".join(given[end:]) or None)
 
 
-def _read_without_comma(words: list[str], *, is_last_first: bool) -> list[Name]:
-    """Return the readings of a name without a comma.
-
-    The second of three names may belong to the first or the last name. Any of the three may also be no part of the name
-    that the pharmacy reports, as in "Ana Rivera Suboxone".
-    """
-    names = _drop_initials(words)
-    if len(names) != 2:  # In "Van Nguyen", the particle is a name.
-        names = join_particles(names)
-    if len(names) < 2:
+def _read_without_comma(words: list[str], *, is_last_first: bool) -> Name:
+    """Take the first or the last name that is written out for the last name."""
+    names = (
+        words if len(_drop_initials(words)) == 2 else join_particles(words)
+    )  # In "Van Nguyen", the particle is a name.
+    spelled = _drop_initials(names)
+    if len(spelled) < 2:
         raise Mistake(_INCOMPLETE)
-    if len(names) > 3:
+    if len(spelled) > 3:
         raise Mistake(_TOO_MANY_WORDS)
-    if is_last_first:
-        return _read_last_name_first(names)
-    if len(names) == 3:
-        return _read_three_names(*names)
-    first, last = names
-    return [Name(last=last, first=first), *_reread_middle_word(words, first)]
-
-
-def _read_last_name_first(names: list[str]) -> list[Name]:
-    """Read a name such as "Rivera Ana" or "Rivera Soto Ana"."""
-    readings = _read_known_order(last_words=names[:1], given_words=names[1:])
-    if len(names) == 3:
-        one, two, three = names
-        readings += [Name(last=last, first=three) for last in (f"{one} {two}", one, two)]
-    return readings
-
-
-def _read_three_names(one: str, two: str, three: str) -> list[Name]:
-    """Read a name such as "Mary Ann Smith" or "Ana Rivera Soto"."""
-    return [
-        Name(first=one, last=three),
-        Name(first=f"{one} {two}", last=three),
-        Name(first=one, last=f"{two} {three}"),
-        Name(first=one, last=two),
-        Name(first=two, last=three),
-    ]
-
-
-def _reread_middle_word(words: list[str], first: str) -> list[Name]:
-    """Return another reading if the middle word may have been mistaken for a particle or for an initial."""
-    spelled = _drop_initials(words)
-    if len(spelled) == 3 and spelled[1].istitle():  # In "Minh Van Nguyen", Van is a middle name.
-        return [Name(first=spelled[0], last=spelled[2])]
-    if len(words) == 3 and words[1] in ("O", "D"):  # "Sean O Brien" may have lost an apostrophe.
-        return [Name(first=first, last=" ".join(words[1:]))]
-    return []
+    last = spelled[0] if is_last_first else spelled[-1]
+    given = names.copy()
+    given.remove(last)
+    return _read_known_order([last], given)
 
 
 def _list_spelled_names(words: list[str]) -> list[str]:

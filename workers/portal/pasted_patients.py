@@ -9,14 +9,15 @@ from typing import Final
 
 from pydantic import BaseModel, ValidationError
 
-from messages.history import Criteria, OtherName
+from messages.history import Criteria
 from messages.values.ages import compute_age
 from workers.portal import pasted_dates
 from workers.portal._pasted_entries import Entry
+from workers.portal._pasted_name_cells import is_initial
 from workers.portal.fields import Mistake
 from workers.portal.pasted_headers import Columns
 from workers.portal.pasted_layout import ColumnQuestion, Layout
-from workers.portal.pasted_names import UNCLEAR_COLUMNS, Name, read_names
+from workers.portal.pasted_names import UNCLEAR_COLUMNS, Name, is_name, read_name
 from workers.portal.pasted_table import split_lines
 
 PATIENTS_MAX: Final = 100
@@ -32,6 +33,9 @@ _CHARS_MAX: Final = 100_000
 """This leaves a thousand characters for each row's other columns."""
 _SHOWN_CHARS_MAX: Final = 120
 _DAY_FIRST_LABEL: Final = re.compile(r"\bdd[-/. ]?mm[-/. ]?yy", re.IGNORECASE)
+_SEX: Final = re.compile(r"(?<![a-z])(?:(?P<female>f|female)|m|male)(?![a-z])", re.IGNORECASE)
+"""The cell may have the age too, as in "68 y.o. / F"."""
+_NO_MIDDLE_NAME: Final = ("nmn", "nmi", "none", "na")
 
 
 class PastedRow(BaseModel):
@@ -43,8 +47,8 @@ class PastedRow(BaseModel):
     problem: str = ""
     note: str = ""
     """What was assumed about the patient."""
-    other_names: tuple[OtherName, ...] = ()
-    """The other ways to read the name. The search includes them."""
+    unclear_letter: str = ""
+    """As in ``Entry``. It is not searched for, but two rows with different letters are two patients."""
     provider: str | None = None
     """The row's group of one provider, or None if the list names no providers."""
     has_second_patient: bool = False
@@ -54,19 +58,18 @@ class PastedRow(BaseModel):
     @property
     def search_key(self) -> str:
         """Return a text that is equal for two rows if they lead to the same search."""
-        return repr((self.patient, self.other_names, self.provider)).casefold()
+        return repr((self.patient, self.unclear_letter, self.provider)).casefold()
 
     def reject(self, problem: str) -> PastedRow:
         """Return the row without its patient."""
         return self.with_patient(None).model_copy(update={"problem": problem})
 
-    def with_patient(self, patient: Criteria | None, other_names: Sequence[OtherName] = ()) -> PastedRow:
+    def with_patient(self, patient: Criteria | None) -> PastedRow:
         """Return the row with this patient, and without what was assumed about the earlier one."""
         return PastedRow(
             line=self.line,
             text=self.text,
             patient=patient,
-            other_names=tuple(other_names),
             provider=self.provider,
             has_second_patient=self.has_second_patient,
         )
@@ -134,9 +137,8 @@ def _read_row(entry: Entry, today: date, *, is_day_first: bool) -> PastedRow:
     try:
         born_on = pasted_dates.read_birth_date(entry.born, today)
         _check_date(entry, born_on, today, is_day_first=is_day_first)
-        name, *other_names = read_names(*entry.names, is_last_first=entry.is_last_first)
-        patient = Criteria(last_name=name.last, first_name=name.first, date_of_birth=born_on)
-        row = row.with_patient(patient, [other.to_other_name() for other in other_names])
+        name = read_name(*entry.names, is_last_first=entry.is_last_first)
+        row = row.with_patient(_build_patient(entry, name, born_on))
     except Mistake as mistake:
         return row.reject(str(mistake))
     except ValidationError:
@@ -146,9 +148,24 @@ def _read_row(entry: Entry, today: date, *, is_day_first: bool) -> PastedRow:
     notes = [
         "This line may have a second patient, who will not be searched." if entry.has_second_patient else None,
         _describe_assumed_year(written, born_on, is_century_unclear=is_century_unclear),
-        _describe_assumed_last_name(entry, name, other_names),
+        _describe_assumed_last_name(entry, name),
     ]
-    return row.model_copy(update={"note": " ".join(filter(None, notes)), "is_century_unclear": is_century_unclear})
+    note = " ".join(filter(None, notes))
+    return row.model_copy(
+        update={"note": note, "is_century_unclear": is_century_unclear, "unclear_letter": entry.unclear_letter}
+    )
+
+
+def _build_patient(entry: Entry, name: Name, born_on: date) -> Criteria:
+    has_own_middle_name = entry.middle_name.casefold() not in _NO_MIDDLE_NAME and is_name(entry.middle_name)
+    sex = _SEX.search(entry.sex)
+    return Criteria(
+        last_name=name.last,
+        first_name=name.first,
+        middle_name=entry.middle_name if has_own_middle_name else name.middle,
+        date_of_birth=born_on,
+        gender=None if sex is None else "F" if sex["female"] else "M",
+    )
 
 
 def _describe_assumed_year(written: str, born_on: date, *, is_century_unclear: bool) -> str | None:
@@ -158,9 +175,9 @@ def _describe_assumed_year(written: str, born_on: date, *, is_century_unclear: b
     return f"The two-digit year was read as {born_on.year}{doubt}."
 
 
-def _describe_assumed_last_name(entry: Entry, name: Name, other_names: Sequence[Name]) -> str | None:
+def _describe_assumed_last_name(entry: Entry, name: Name) -> str | None:
     has_no_comma = len(entry.names) == 1 and "," not in entry.names[0]
-    if has_no_comma and any(other.last != name.last for other in other_names):
+    if has_no_comma and name.middle and not is_initial(name.middle):
         return f"The name has no comma. Please check that “{name.last}” is the last name."
     return None
 

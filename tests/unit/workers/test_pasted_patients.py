@@ -4,7 +4,6 @@ from datetime import date
 
 import pytest
 
-from workers.portal import pasted_names
 from workers.portal.fields import Mistake
 from workers.portal.pasted_headers import Columns
 from workers.portal.pasted_patients import build_column_question, must_select_columns, read_pasted_patients
@@ -118,7 +117,7 @@ def test_a_list_without_any_date_says_what_to_export():
 def test_names_keep_their_parts_and_a_stray_quotation_mark_hides_no_row():
     assert read("Luis de la Peña\t1/2/03\nO'Neil-Ross, Mary Ann\t12/31/99\n\"Kim Vo\t1/2/1950\nAl Wu\t3/14/27") == [
         ("de la Peña", "Luis", "2003-01-02"),
-        ("O'Neil-Ross", "Mary Ann", "1999-12-31"),
+        ("O'Neil-Ross", "Mary", "1999-12-31"),
         ("Vo", "Kim", "1950-01-02"),
         ("Wu", "Al", "1927-03-14"),
     ]
@@ -129,27 +128,40 @@ def test_two_ditto_marks_hide_no_row():
 
 
 @pytest.mark.parametrize(
-    ("name", "readings"),
+    ("text", "expected"),
     [
-        ("Nkemelu, Ruth Adaeze", ["Nkemelu, Ruth Adaeze", "Nkemelu, Ruth"]),
-        ("Rivera, Ana M.", ["Rivera, Ana"]),
-        ("O'Neil, D'Arcy 'Dee'", ["O'Neil, D'Arcy", "O'Neil, Dee"]),
-        ("J. Robert (Bob) Smith, Jr.", ["Smith, Robert", "Smith, Bob"]),
-        ("Lane, Bob (Robert)", ["Lane, Bob", "Lane, Robert"]),
-        ("Bob (Robert) Lane, Jr.", ["Lane, Bob", "Lane, Robert"]),
-        ("Raman (Shah), Priya", ["Raman, Priya", "Shah, Priya"]),
-        ("Lane, Bob (M) [4471] (she/her) (needs ride)", ["Lane, Bob"]),
-        ("Mary Ann New", ["New, Mary", "New, Mary Ann", "Ann New, Mary", "Ann, Mary", "New, Ann"]),
-        (
-            "Ines Garcia Lopez",
-            ["Lopez, Ines", "Lopez, Ines Garcia", "Garcia Lopez, Ines", "Garcia, Ines", "Lopez, Garcia"],
-        ),
-        ("Minh Van Nguyen", ["Van Nguyen, Minh", "Nguyen, Minh"]),
+        ("Nkemelu, Ruth Adaeze", "Nkemelu|Ruth|Adaeze|"),
+        ("Brown, Robert P.", "Brown|Robert|P.|"),
+        ("Brown, Robert P", "Brown|Robert|P|"),
+        ("Brown\tRobert\tP", "Brown|Robert|P|"),
+        ("Robert P Brown", "Brown|Robert|P|"),
+        ("Rivera, Ana M.", "Rivera|Ana|M.|"),
+        ("Rivera, Ana M", "Rivera|Ana||"),
+        ("Rivera\tAna\tF", "Rivera|Ana||"),
+        ("O'Neil, D'Arcy 'Dee'", "O'Neil|D'Arcy||"),
+        ("J. Robert (Bob) Smith, Jr.", "Smith|J. Robert||"),
+        ("Raman (Shah), Priya", "Raman|Priya||"),
+        ("Lane, Bob (M) [4471] (she/her) (needs ride)", "Lane|Bob||"),
+        ("Mary Anne Walsh", "Walsh|Mary|Anne|"),
+        ("Minh Van Nguyen", "Van Nguyen|Minh||"),
+        ("Patient\tDOB\nRivera, Ana M", "Rivera|Ana|M|"),
+        ("Last\tFirst\tDOB\nWalsh\tMary Anne", "Walsh|Mary Anne||"),
+        ("Last\tFirst\tDOB\nWalsh\tMary Anne K.", "Walsh|Mary Anne|K.|"),
+        ("Last\tFirst\tMI\tSex\tDOB\nBrown\tRobert\tP\tMale", "Brown|Robert|P|M"),
+        ("Patient\tMiddle name\tAge/Sex\tDOB\nRivera, Ana\tNMN\t55 y.o. / F", "Rivera|Ana||F"),
+        ("Patient\tSex\tDOB\nRivera, Ana\tX", "Rivera|Ana||"),
     ],
 )
-def test_a_name_is_searched_in_each_way_that_it_can_be_read(name, readings):
-    (row,) = read_pasted_patients(f"{name}\t3/9/1971", TODAY)
-    assert [f"{one.last_name}, {one.first_name}" for one in (row.patient, *row.other_names)] == readings
+def test_a_name_is_read_once_into_the_fields_of_a_search(text, expected):
+    (row,) = read_pasted_patients(f"{text}\t3/9/1971", TODAY)
+    one = row.patient
+    assert "|".join([one.last_name, one.first_name, one.middle_name or "", one.gender or ""]) == expected
+
+
+@pytest.mark.parametrize(("first", "second", "count"), [("P", "E", 2), ("F", "M", 2), ("P", "P", 1)])
+def test_rows_that_differ_in_an_initial_are_two_patients(first, second, count):
+    rows = read_pasted_patients(f"Name\tDOB\nSmith, John {first}\t3/9/1971\nSmith, John {second}\t3/9/1971", TODAY)
+    assert sum(row.patient is not None for row in rows) == count
 
 
 @pytest.mark.parametrize(
@@ -276,11 +288,6 @@ def test_a_hundred_patients_are_the_limit():
     for text in ("\n".join(rows), "a\n" * 40_000, "a" * 200_000, "a" * 5000, "Name,DOB"):
         with pytest.raises(Mistake):
             read(text)
-
-
-@pytest.mark.parametrize(("aside", "count"), [("Anita", 2), ("Spanish interpreter", 1), ("PREMED", 1)])
-def test_a_remark_in_parentheses_is_not_searched(aside, count):
-    assert len(pasted_names.read_names(f"Rivera, Ana ({aside})")) == count
 
 
 @pytest.mark.parametrize(("label", "is_asked"), [("Species", True), ("Room", False)])

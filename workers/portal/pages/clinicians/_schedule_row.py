@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
-from contextlib import suppress
-
 from pydantic import ValidationError
 from starlette.responses import Response
 
-from messages.history import Criteria, OtherName
+from messages.history import Criteria
 from workers.portal.fields import Mistake
 from workers.portal.forms import Form
 from workers.portal.pages.clinicians.schedule_reading import save_for_form
-from workers.portal.pages.clinicians.search import PATIENT_FIELDS
+from workers.portal.pages.clinicians.search import PATIENT_DETAIL_FIELDS, PATIENT_FIELDS
 from workers.portal.pasted_dates import check_birth_date
-from workers.portal.pasted_names import read_names
 from workers.portal.pasted_patients import PastedRow
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
@@ -29,7 +26,7 @@ async def _correct_row(context: RequestContext) -> Response:
     if schedule is None or row is None:
         return context.redirect("/schedule", "That list has expired or was replaced.")
     initial = {f"patient.{name}": value for name, value in row.patient or ()}
-    form = Form(context, *PATIENT_FIELDS, button="Save", initial=initial)
+    form = Form(context, *PATIENT_FIELDS, *PATIENT_DETAIL_FIELDS, button="Save", initial=initial)
     if form.is_valid and (corrected := _read_correction(context, form, row)):
         schedule.correct(corrected)
         if await save_for_form(context, form, schedule):
@@ -49,17 +46,4 @@ def _read_correction(context: RequestContext, form: Form, row: PastedRow) -> Pas
     except Mistake as mistake:
         form.fail(str(mistake), "patient.date_of_birth")
         return None
-    if _is_only_date_changed(row.patient, patient):
-        # The form shows only one reading of "Ines Garcia Lopez", and the pharmacy may report another.
-        return row.with_patient(patient, row.other_names)
-    other_names: list[OtherName] = []
-    with suppress(Mistake):  # A name that the list's reader refuses is searched only as it was typed.
-        names = read_names(patient.last_name, patient.first_name, is_last_first=True)
-        other_names = [name.to_other_name() for name in names[1:]]
-    return row.with_patient(patient, other_names)
-
-
-def _is_only_date_changed(before: Criteria | None, after: Criteria) -> bool:
-    if before is None or before.date_of_birth == after.date_of_birth:
-        return False
-    return (before.first_name, before.last_name) == (after.first_name, after.last_name)
+    return row.with_patient(patient)

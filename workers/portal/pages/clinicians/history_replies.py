@@ -7,7 +7,6 @@ or a pharmacy. A *reopened* report is a stored one that the user views again.
 from __future__ import annotations
 
 import secrets
-from collections.abc import Sequence
 from functools import partial
 from typing import Final
 
@@ -15,7 +14,7 @@ from starlette.responses import Response
 
 from handlers.patients.names import letters_of
 from messages.answer import Answer
-from messages.history import Criteria, OtherName
+from messages.history import Criteria
 from messages.history_report import HistoryAnswer, HistoryReport
 from messages.values.typed import format_phone
 from workers.patient_report import embedded, fills, gaps, wording
@@ -58,7 +57,6 @@ def show_answer(
     *,
     is_reopened: bool = False,
     next_step: NextStep | None = None,
-    other_names: Sequence[OtherName] = (),
 ) -> Response:
     """Return the report, or go to the page of the request. A search from a queue has a ``next_step``."""
     fields = answer.result or {}
@@ -74,7 +72,6 @@ def show_answer(
         "history/report.html",
         is_reopened=is_reopened,
         next_step=next_step,
-        other_names=other_names,
     )
 
 
@@ -86,12 +83,10 @@ def show_report(
     *,
     is_reopened: bool = False,
     next_step: NextStep | None = None,
-    other_names: Sequence[OtherName] = (),
 ) -> Response:
     """Return the report of an answer.
 
     ``template`` is the page around a patient's report. An activity report has a page of its own.
-    ``other_names`` are the other ways to read a pasted name.
     """
     # The bookmark lets other pages link back to this report in the session cache.
     context.bookmark = f"report {result.request_id}"
@@ -109,7 +104,7 @@ def show_report(
         ),
         running_head=embedded.running_head(report),  # This is the CSS of that inline style.
         nonce=nonce,
-        searched=_describe_unmatched_search(report, other_names),
+        searched=_describe_unmatched_search(report),
         answer=result,
         next_step=next_step,
         is_reopened=is_reopened,
@@ -125,7 +120,7 @@ async def build_back_link(context: RequestContext, request_id: str) -> tuple[str
     return "Back to the request", f"/requests/{request_id}"
 
 
-def _describe_unmatched_search(report: HistoryReport, other_names: Sequence[OtherName]) -> str:
+def _describe_unmatched_search(report: HistoryReport) -> str:
     """Return the name and birth date that the user entered if no record has exactly those, or else an empty string.
 
     The search also finds swapped names and typing errors, so the page must point out the difference.
@@ -136,8 +131,7 @@ def _describe_unmatched_search(report: HistoryReport, other_names: Sequence[Othe
         return ""
     variants: list[wording.Named] = [patient, *patient.identities]
     recorded_keys = [_normalize_person(variant) for variant in variants]
-    searched = [criteria, *(criteria.model_copy(update=dict(name)) for name in other_names)]
-    if any(_normalize_person(person) in recorded_keys for person in searched):
+    if _normalize_person(criteria) in recorded_keys:
         return ""
     return f"{criteria.first_name} {criteria.last_name}, born {wording.format_inline_date(criteria.date_of_birth)}"
 

@@ -154,7 +154,6 @@ async def _search(context: RequestContext, form: Form, schedule: Schedule, row: 
         on_behalf_of=supervisor,
         is_current_patient=True,
         patient=row.patient.model_dump(exclude_none=True),
-        other_names=[name.model_dump(exclude_none=True) for name in row.other_names] or None,
         pause_at_limit=True,
     )
     if answer is None:
@@ -167,7 +166,7 @@ async def _search(context: RequestContext, form: Form, schedule: Schedule, row: 
         await save_schedule(context, schedule)
         return context.redirect("/schedule")
     next_step = await continue_schedule(context, schedule, row.line, outcome)
-    return show_answer(context, answer, next_step=next_step, other_names=row.other_names)
+    return show_answer(context, answer, next_step=next_step)
 
 
 def _render_patients(
