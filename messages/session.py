@@ -61,6 +61,8 @@ class SignedIn(Result):
     """
     rights: tuple[Right, ...] = ()
     """The user's permissions. Empty while `factor` is `needed`."""
+    grounds: tuple[str, ...] | None = None
+    """Opaque texts for what a delegate's or investigator's reports rest on. If one disappears, discard the cached reports."""
     is_limited: bool = False
     """Whether the user must still complete training."""
     has_prescriber_number: bool | None = None

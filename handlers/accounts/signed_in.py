@@ -17,6 +17,7 @@ from messages.session import Right, SignedIn
 from store.accounts import accounts, applicants, delegates, factors, sessions, terms
 from store.accounts.accounts import Account
 from store.accounts.sessions import Session
+from store.history import approvals
 from store.reviews import reviews
 
 
@@ -62,6 +63,7 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         role=account.role,
         history=history,
         rights=permissions,
+        grounds=await _list_grounds(context, account.account_id, role),
         has_prescriber_number=has_prescriber_number,
         is_npi_missing=is_npi_missing,
         is_limited=is_limited,
@@ -87,6 +89,16 @@ async def _find_report_access(context: Context, account_id: str, role: Role) -> 
     return "animals" if "animals" in histories else "none"
 
 
+async def _list_grounds(context: Context, account_id: str, role: Role) -> tuple[str, ...] | None:
+    """Return texts of which one disappears whenever a link, case or approval of this user ends (rules 23, 97)."""
+    if role.is_delegate:
+        links = await delegates.list_supervisors(context.tx, account_id)
+        return tuple(f"supervisor {link.supervisor_id}" for link in links if link.is_in_force)
+    if role.queries == "with_case":
+        return (f"{await approvals.count_ended(context.tx, account_id)} ended",)
+    return None
+
+
 def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", "needed", "none"]:
     """Return ``needed`` if the user must still set up MFA, and ``none`` if it is neither set up nor required."""
     if is_enrolled:
@@ -105,6 +117,7 @@ async def _describe_launch_user(context: Context, account: Account, seconds_left
         address=account.email,
         role=account.role,
         history=await _find_report_access(context, account.account_id, role),
+        grounds=await _list_grounds(context, account.account_id, role),
         terms_to_accept=new_terms.version if new_terms else None,
         seconds_left=seconds_left,
     )

@@ -78,6 +78,12 @@ async def is_case_reopened(tx: Transaction, request_id: str) -> bool:
     return await tx.row("approvals.reopened_case", request_id=request_id) is not None
 
 
+async def count_ended(tx: Transaction, account_id: str) -> int:
+    """Return how many of an investigator's cases were closed, and approvals were taken back."""
+    (row,) = await tx.rows("approvals.ended_count", account_id=account_id)
+    return int(row["ended"])
+
+
 async def set_subject(tx: Transaction, request_id: str, subject: Mapping[str, Any]) -> None:
     """Store the subject that was approved."""
     common = {key: value for key, value in subject.items() if key not in _PRESCRIBER_KEYS}

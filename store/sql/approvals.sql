@@ -25,6 +25,10 @@ WHERE r.request_id = :request_id AND r.collect_until IS NOT NULL AND r.state <> 
 UPDATE history_requests SET state = 'denied', take_back_reason = :reason, taken_back_at = :taken_back_at
 WHERE request_id = :request_id AND collect_until IS NOT NULL AND state <> 'denied'
 
+-- name: ended_count
+SELECT (SELECT count(closed_on) FROM cases WHERE account_id = :account_id)
+    + (SELECT count(taken_back_at) FROM history_requests WHERE requester_id = :account_id AND decided_at IS NOT NULL) AS ended
+
 -- name: patients_of_page
 SELECT patient_id FROM history_releases WHERE request_id = :request_id AND seq = :seq
 

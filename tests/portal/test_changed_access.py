@@ -6,11 +6,13 @@ from handlers.context import Context
 from handlers.program.roles import load_roles
 from handlers.rights.administrators import list_administrator_addresses
 from messages.credential import CredentialChanged
-from messages.history import HistoryRequested
+from messages.delegate import DelegateUnlinked
+from messages.history import HistoryRequestDecided, HistoryRequested
+from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from tests.helpers.databases import change
 from tests.helpers.people import link, own_numbers
-from tests.portal.patients import asking
-from tests.portal.people import ADMIN, DELEGATE
+from tests.portal.patients import BORN_ON, asking, fills
+from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
 
 pytestmark = pytest.mark.long
 
@@ -75,3 +77,35 @@ async def test_a_wrong_number_from_the_licensing_system_can_be_corrected(portal)
     assert {wrong_number, doctor.form["license_number"]} <= {field.get("value") for field in browser.main.all("input")}
     await browser.press("Submit for approval", {"DEA number": doctor.form["dea_number"], "Reason": "A wrong report."})
     assert f"(was {wrong_number})" in browser.text
+
+
+async def test_a_report_can_be_reloaded_until_the_delegate_is_removed(portal):
+    doctor = await portal.person()
+    await fills(portal, doctor, "Maria", "Quillfeather")
+    delegate = await portal.person(DELEGATE, supervisor=doctor)
+    browser = await (await portal.browser(delegate)).open("/search")
+    report_url = str((await browser.press("Search", asking("Maria", "Quillfeather"))).response.url)
+    await link(portal.store, delegate.id, (await portal.person()).id)
+    assert "Quillfeather" in (await browser.open(report_url)).text
+    await portal.does(DelegateUnlinked, delegate=delegate.email, supervisor=doctor.email, by="supervisor")
+    assert "Quillfeather" not in (await browser.open(report_url)).text
+
+
+@pytest.mark.parametrize("is_taken_back", [True, False], ids=["approval taken back", "case closed"])
+async def test_a_report_can_be_reloaded_until_its_approval_ends(portal, is_taken_back):
+    officer = await portal.person(OFFICER)
+    await fills(portal, await portal.person(), "Maria", "Quillfeather")
+    patient = {"first_name": "Maria", "last_name": "Quillfeather", "date_of_birth": BORN_ON}
+    decision = {"request_id": "R-1", "administrator": ADMINISTRATOR}
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
+    await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
+    await portal.does(HistoryRequestDecided, **decision, decision="approve")
+    browser = await (await portal.browser(officer)).open("/requests/R-1")
+    report_url = str((await browser.press("Retrieve report")).response.url)
+    await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-2")
+    assert "Elm Street" in (await browser.open(report_url)).text
+    if is_taken_back:
+        await portal.does(HistoryRequestDecided, **decision, decision="deny", takes_back=True)
+    else:
+        await portal.does(ReviewCaseClosed, account_id=officer.id, case_number="26-1")
+    assert "Elm Street" not in (await browser.open(report_url)).text

@@ -131,7 +131,7 @@ def _open_page_cache(context: RequestContext) -> SessionCache:
 
 
 def _standing(user: SignedIn | None) -> frozenset[str]:
-    """Return the user's type (account, applicant or one-time link), role and permissions as one set."""
+    """Return the user's type (account, applicant or one-time link), role, permissions and their grounds as one set."""
     if user is None:
         return frozenset()
-    return frozenset((user.holder, f"role {user.role}", *user.rights))
+    return frozenset((user.holder, f"role {user.role}", *user.rights, *(user.grounds or ())))
