@@ -67,6 +67,8 @@ async def trace(tx: Transaction, reference: str, *, limit: int = 20, zone: tzinf
     """
     rows = await tx.rows("overview.messages", message_id=reference)
     rows = rows or await tx.rows("overview.messages_about", reference=reference, most=limit)
+    if not rows and reference != reference.upper():  # A ticket's number has a capital.
+        rows = await tx.rows("overview.messages_about", reference=reference.upper(), most=limit)
     return tuple([await build_history(tx, row, zone) for row in rows])
 
 

@@ -79,9 +79,9 @@ async def test_the_first_decision_on_a_request_stands(portal):
         await (await (await portal.browser(admin)).open("/admin/requests")).follow(officer.name) for _ in range(2)
     ]
     assert "Patient Alex Example Date of birth January 31, 1980" in first.text
-    await first.press("Save decision", {"Your decision": "Deny", "End date": BORN})
-    assert first.error_at("End date") == "The end date cannot be before the start date."
-    await first.press("Save decision", {"End date": portal.today})
+    await first.press("Save decision", {"Your decision": "Approve", "End date": BORN})
+    assert "within the requested range" in first.error_at("End date")
+    await first.press("Save decision", {"Your decision": "Deny"})
     assert "You denied the request" in first.text
     assert "There are no pending requests" in first.text
     assert "was not saved" in (await second.press("Save decision", {"Your decision": "Approve"})).errors[0]

@@ -202,13 +202,13 @@ async def test_rule_85_a_split_history_links_to_its_match_before_an_approval_and
     patient = {"first_name": "William", "last_name": "Quill", "date_of_birth": BORN_ON}
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
     await portal.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)
-    await (await admin.open("/admin/requests/R-1")).follow("Review possible patient match")
+    await (await admin.open("/admin/requests/R-1")).follow("Compare the records")
     assert (admin.path, "Bill" in admin.text) == ("/admin/patients/1", True)
 
     scan = {"Type of ID": "Passport", "Scan or photo": ("id.heic", b"a picture of the passport")}
     await (await admin.open("/admin/copy")).press("Create report", named("William") | scan)
     assert ("patient's copy" in admin.text, "Bill" in admin.text) == (True, False)
-    assert (await admin.follow("Review possible patient match")).path == "/admin/patients/1"
+    assert (await admin.follow("Compare the records")).path == "/admin/patients/1"
 
 
 async def test_an_ordinary_search_is_never_shown_as_a_copy(portal):

@@ -8,7 +8,6 @@ from dataclasses import dataclass, replace
 from typing import Any
 
 from handlers.context import HandlerContext
-from handlers.history.disclosure.approved_person import may_be_approved_person
 from handlers.history.disclosure.permission import Asker
 from handlers.history.disclosure.required import find_required_matches
 from handlers.history.disclosure.review_credit import keys_without_fills
@@ -61,18 +60,31 @@ def _omits_searched_name(search: Search, names: Sequence[Criteria], matches: Seq
 
 
 async def find_approved_patient(search: Search, criteria: Criteria, animal: Animal | None) -> list[Match]:
-    """Return the matches that an investigator may be offered: no stranger, and nothing from hidden records (rules 97, 98)."""
+    """Return the matches that an investigator may be offered: nobody who is only similar, and no hidden record (rules 97, 98)."""
+    approved, _similar = await find_approved_and_similar(search, criteria, animal)
+    return approved
+
+
+async def find_approved_and_similar(
+    search: Search, criteria: Criteria, animal: Animal | None
+) -> tuple[list[Match], list[Match]]:
+    """Return the patients with visible records whom an approval covers, and those who only resemble the approved person."""
     matches = await search.find_by_names([criteria], animal)
     keys_with_records = {entry.key for patient in search.known.values() for entry in patient.entries}
     while await _forget_treatment_records(search):
         matches = await search.find_by_names([criteria], animal)
-    offered = []
+    approved, similar = [], []
     for match in matches:
         patient = search.known[match.patient_id]
-        is_alike = match.is_exact or may_be_approved_person(patient, criteria, animal)
-        if is_alike or patient.decided_id in await _find_renamed_patients(search, criteria, keys_with_records):
-            offered.append(match)
-    return offered
+        if (
+            match.is_exact
+            or (patient.is_unclear and search.has_name([match], criteria))
+            or patient.decided_id in await _find_renamed_patients(search, criteria, keys_with_records)
+        ):
+            approved.append(match)
+        else:
+            similar.append(match)
+    return approved, similar
 
 
 async def _find_renamed_patients(search: Search, criteria: Criteria, keys_with_records: Collection[str]) -> set[str]:

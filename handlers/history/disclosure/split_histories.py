@@ -1,4 +1,4 @@
-"""Warn an administrator that a report would lack fills that are probably the same patient's (rule 85).
+"""Warn an administrator that a report would lack a patient's fills, or may have a namesake's (rules 85, 97, 104).
 
 A clinician's report lists the other records. An investigator or a patient must learn nothing about other people, so the
 administrator who approves the request, or makes the copy, is told instead, and can decide the match first.
@@ -6,11 +6,12 @@ administrator who approves the request, or makes the copy, is told instead, and 
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from handlers.context import AnyContext
-from handlers.history.disclosure.requested_patient import find_approved_patient
+from handlers.history.disclosure.requested_patient import find_approved_and_similar
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.matches import Match
 from handlers.patients.persons import LoadedPatient
@@ -30,10 +31,19 @@ _COPY_WARNING: Final = (
     "Another record probably belongs to this patient, and this copy does not include its fills. Review the possible patient "
     "match before you give the patient the copy. If you merge the records, make a new copy."
 )
+_ONLY_SIMILAR_WARNING: Final = (
+    "No record matches this request exactly, so the report would say that no fills were found. Similar records exist, and an "
+    "approval does not cover them. Have the investigator check the name, date of birth and other details, but do not tell the "
+    "investigator about the other records."
+)
+_ADDRESSES_WARNING: Final = (
+    "The report has fills from the ZIP codes {}, and nothing but the name and date of birth links them. Before it is released, "
+    "compare the addresses under patient matching, and separate the records if they are two people's."
+)
 
 
 class SplitWarning(NamedTuple):
-    """A warning for an administrator. Both values are None if the history does not seem to be split."""
+    """A warning for an administrator. Both values are None if there is nothing to warn of."""
 
     text: str | None = None
     matches: tuple[int, ...] | None = None
@@ -49,14 +59,21 @@ async def check_approval(context: AnyContext, request: Request) -> SplitWarning:
     """Return the warning about an investigator's pending request, for whichever patient the investigator could get."""
     criteria = Criteria.model_validate_json(request.criteria)
     animal = Animal.model_validate_json(request.animal) if request.animal else None
-    offered = await find_approved_patient(Search(context.tx), criteria, animal)
+    visible = Search(context.tx)
+    offered, similar = await find_approved_and_similar(visible, criteria, animal)
+    if similar and not offered:
+        return SplitWarning(_ONLY_SIMILAR_WARNING)
+    obtainable = _select_obtainable(offered)
     # That search has dropped the hidden records. They may be what links two spellings, so a new search reads them again.
     search = Search(context.tx)
     pairs = []
-    for match in _select_obtainable(offered):
+    for match in obtainable:
         birth_dates = {criteria.date_of_birth.isoformat(), match.identity.born_on}
         pairs += await _find_pairs(search, match.patient_id, birth_dates)
-    return await _propose_and_warn(context, await _drop_hidden_pairs(context, pairs), _APPROVAL_WARNING)
+    return _combine(
+        await _check_addresses(context, [visible.known[match.patient_id] for match in obtainable]),
+        await _propose_and_warn(context, await _drop_hidden_pairs(context, pairs), _APPROVAL_WARNING),
+    )
 
 
 def _select_obtainable(offered: Sequence[Match]) -> Sequence[Match]:
@@ -80,7 +97,43 @@ async def check_copy(
     """Return the warning about a patient's copy that combines these patients."""
     pairs = [pair for patient_id in patient_ids for pair in await _find_pairs(search, patient_id, birth_dates)]
     left_out = [pair for pair in pairs if {pair.other.patient_id, pair.other.decided_id}.isdisjoint(patient_ids)]
-    return await _propose_and_warn(context, left_out, _COPY_WARNING)
+    included = [patient for patient in search.known.values() if patient.patient_id in patient_ids]
+    return _combine(
+        await _check_addresses(context, included), await _propose_and_warn(context, left_out, _COPY_WARNING)
+    )
+
+
+def _combine(*warnings: SplitWarning) -> SplitWarning:
+    texts = [warning.text for warning in warnings if warning.text]
+    numbers = sorted({number for warning in warnings for number in warning.matches or ()})
+    return SplitWarning(" ".join(texts), tuple(numbers)) if texts else SplitWarning()
+
+
+async def _check_addresses(context: AnyContext, patients: Iterable[LoadedPatient]) -> SplitWarning:
+    """Warn of addresses that may be a namesake's, until an administrator has closed their possible mix-up."""
+    warnings = []
+    for patient in patients:
+        if zip_codes := _list_unlinked_zip_codes(patient):
+            evidence = [f"addresses in a report for release: {len(zip_codes)} ZIP codes"]
+            await proposals.propose_match(context.tx, patient.decided_id, "", evidence, now=context.now)
+            mix_ups = await proposals.load_by_patients(context.tx, patient.decided_id, "")
+            if numbers := tuple(mix_up.no for mix_up in mix_ups if mix_up.state == "open"):
+                warnings.append(SplitWarning(_ADDRESSES_WARNING.format(", ".join(zip_codes)), numbers))
+    return _combine(*warnings)
+
+
+def _list_unlinked_zip_codes(patient: LoadedPatient) -> list[str]:
+    """Return a person's ZIP codes if one shares no phone or identity number with another. A merge links its keys."""
+    details_by_key: dict[str, dict[str, set[object]]] = defaultdict(lambda: defaultdict(set))
+    for variant in patient.forms:
+        if variant.zip and not patient.is_animal:
+            details_by_key[variant.key][variant.zip].update(filter(None, (variant.phone, *variant.numbers)))
+    for details_by_zip in details_by_key.values():
+        for zip_code, details in details_by_zip.items():
+            others = [other for other_zip, other in details_by_zip.items() if other_zip != zip_code]
+            if others and all(map(details.isdisjoint, others)):
+                return sorted(details_by_zip)
+    return []
 
 
 async def _find_pairs(search: Search, patient_id: str, birth_dates: Iterable[str]) -> list[_Pair]:

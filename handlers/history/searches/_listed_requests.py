@@ -60,7 +60,8 @@ def awaits_approval(request: Request) -> bool:
 
 def _must_hide_patient(message: HistoryRequestsListed, request: Request) -> bool:
     """Return whether the message asks to hide whom another user searched for. A reader who must decide still sees it."""
-    must_decide = message.is_waiting and awaits_approval(request) and not message.hides_pending
+    can_take_back = request.collect_until is not None and request.state != "denied"
+    must_decide = message.is_waiting and (awaits_approval(request) or can_take_back) and not message.hides_pending
     return message.hides_others and not must_decide and not is_own_request(message.requester, request)
 
 

@@ -10,6 +10,7 @@ from handlers.history.disclosure.answers import sealed_answer, validate_reply_ke
 from handlers.history.disclosure.permission import Asker
 from handlers.history.disclosure.stored_requests import require_own_request
 from handlers.history.searches._search_replies import search_and_reply
+from handlers.history.searches.reminders import explain_lost_purpose
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.program.dates import format_local_datetime
 from handlers.registry import ReplyPolicy, handles
@@ -56,6 +57,8 @@ async def _decide(context: HandlerContext[HistoryRequestDecided], request: Reque
     message = context.message
     if request.state != "received":  # A request is in this state until it is decided.
         raise _NOT_PENDING
+    if message.decision == "approve" and (reason := await explain_lost_purpose(context.tx, request, context.today)):
+        raise Refuse("nothing_to_decide", f"{reason} The request can only be denied.", field="decision")
     # The administrator may approve a period other than the requested one.
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
     if _is_for_activity_report(request) and message.decision == "approve":

@@ -131,6 +131,7 @@ async def _answer_with_one_request(context: _ListContext, request_id: str, role:
     (description,) = await show_requests(context, [request])
     if role.is_admin and request.audience == "investigator":
         description = await _add_approval_details(context, request, description)
+        description = await _warn_of_suspension(context.tx, request, description)
     if await _has_access_ended(context, request):  # What the user typed stays readable, but the search results do not.
         return await _store_list(context, [description])
     description = await _add_results(context, role, request, description)
@@ -151,6 +152,14 @@ async def _add_approval_details(context: _ListContext, request: Request, descrip
         warning = await check_approval(context, request)
         return description.model_copy(update={"subject_warning": warning.text, "possible_matches": warning.matches})
     return description
+
+
+async def _warn_of_suspension(tx: Transaction, request: Request, description: ListedRequest) -> ListedRequest:
+    account = await accounts.get(tx, request.requester_id)
+    if not awaits_approval(request) or account is None or account.state != "suspended":
+        return description
+    warning = "The investigator's account is suspended, so the report cannot be retrieved until it is reinstated."
+    return description.model_copy(update={"subject_warning": f"{warning} {description.subject_warning or ''}".strip()})
 
 
 async def _load_subject(tx: Transaction, request: Request) -> Subject:

@@ -189,9 +189,9 @@ async def test_scenario_7(office: SearchOffice) -> None:
 async def test_rule_97_two_choices_at_once_get_one_patient(office: SearchOffice) -> None:
     """The approval was for one patient."""
     await investigator(office)
-    await office.fills("Robert", "Example", "1980-01-31")
-    await office.fills("Roberta", "Example", "1980-01-31")
-    await office.defer("KIM", "Bob", "Example", "1980-01-31", request_id="P-KIM", case_number="C-1")
+    for middle_name in ("PAUL", "EDWARD"):
+        await office.fills("Robert", "Example", "1980-01-31", patient={"middle_name": middle_name})
+    await office.defer("KIM", "Robert", "Example", "1980-01-31", request_id="P-KIM", case_number="C-1")
     await office.send(HistoryRequestDecided(request_id="P-KIM", administrator="a@example.org", decision="approve"))
     listed = await office.open(HistoryReportCollected, requester="KIM", request_id="P-KIM")
     choices = [

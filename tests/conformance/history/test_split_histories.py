@@ -8,7 +8,8 @@ import pytest
 
 from messages.history import HistoryCopyRequested, HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
 from messages.patient import PatientMerged, PatientMergeDeclined
-from tests.helpers.databases import rows
+from messages.review import ReviewCaseClosed, ReviewCaseOpened
+from tests.helpers.databases import change, rows
 from tests.helpers.treatment_programs import PROGRAM, Registry, quantities
 
 STORE, CLINIC = "AB1234563", "FE1234563"
@@ -104,3 +105,48 @@ async def test_there_is_no_search_unless_the_administrator_is_deciding(registry)
     assert (await read_request(registry, hides_others=True, is_waiting=True)).subject_warning
     await collect(registry)
     assert (await read_request(registry)).subject_warning is None
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(
+    ("record", "is_released"),
+    [({}, True), ({"PAT18": "19500101"}, False), ({"PAT08": "WILLIAN"}, False), ({"PAT08": "BILL"}, False)],
+)
+async def test_an_investigator_gets_only_the_approved_person(store, record, is_released):
+    registry = await Registry.begin(store)
+    await registry.register(STORE)
+    await registry.fill(STORE, 1, **WILLIAM | record)
+    await registry.defer("KIM", "William", "Example", "1980-01-01", case_number="C-1", request_id="I")
+    warning = (await read_request(registry)).subject_warning or ""
+    answer = await collect(registry)
+    assert (answer.outcome, answer.persons) == ("complete" if is_released else "no-data", ())
+    assert ("Similar records exist" in warning) is not is_released
+    assert "imilar" not in (answer.text or "")
+
+
+@pytest.mark.long
+@pytest.mark.parametrize(("phone", "is_warned"), [("2035550199", True), (WILLIAM["PAT17"], False)])
+async def test_an_unlinked_address_is_shown_to_the_administrator_until_a_decision(registry, phone, is_warned):
+    await registry.fill(CLINIC, 2, **WILLIAM | {"PAT12": "9 OTHER RD", "PAT16": "06902", "PAT17": phone})
+    request, copy = await read_request(registry), await make_copy(registry)
+    assert ("06902" in (request.subject_warning or ""), "06902" in (copy.text or "")) == (is_warned, is_warned)
+    for number in copy.possible_matches or ():
+        await registry.send(PatientMergeDeclined(proposal=number, **DECISION))
+    assert ((await read_request(registry)).subject_warning, (await make_copy(registry, "D")).text) == (None, None)
+
+
+async def test_a_closed_case_s_request_can_only_be_denied(registry):
+    await registry.send(ReviewCaseClosed(account_id="KIM", case_number="C-1"))
+    decision = {"request_id": "I", "administrator": "a@example.org"}
+    assert (await registry.send(HistoryRequestDecided(**decision, decision="approve"))).code == "nothing_to_decide"
+    assert (await registry.send(HistoryRequestDecided(**decision, decision="deny"))).code is None
+
+
+async def test_a_case_is_not_opened_again_in_other_capitals(registry):
+    assert (await registry.send(ReviewCaseOpened(account_id="KIM", case_number="c-1"))).code == "case_open"
+    assert (await registry.send(ReviewCaseOpened(account_id="KIM", case_number="c-2"))).code is None
+
+
+async def test_the_approver_sees_that_the_investigator_is_suspended(registry):
+    await change(registry.store, "UPDATE accounts SET state = 'suspended' WHERE account_id = 'KIM'")
+    assert "is suspended" in (await read_request(registry)).subject_warning

@@ -272,27 +272,27 @@ async def test_a_resident_s_institution_number_is_shared_unless_it_has_the_suffi
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("first_name", "last_name", "born_on", "is_offered"),
+    ("first_name", "last_name", "born_on"),
     [
-        ("Michael", "Wojcik", BORN_ON, False),
-        ("Susan", "Brennan", BORN_ON, False),
-        ("Michael", "Brennan", "1955-08-21", False),
-        ("M", "Brenan", BORN_ON, False),
-        ("Mike", "Brennan", BORN_ON, True),
-        ("Micheal", "Brenan", BORN_ON, True),
-        ("Brenan", "Michael", BORN_ON, True),
-        ("Michael", "Brennan-Wojcik", BORN_ON, True),
-        ("M", "Brennan", BORN_ON, True),
-        ("Michael", "Brennan", "1980-04-03", True),
-        ("Michael", "Brennan", "1930-03-04", True),
+        ("Michael", "Wojcik", BORN_ON),
+        ("Susan", "Brennan", BORN_ON),
+        ("Michael", "Brennan", "1955-08-21"),
+        ("M", "Brenan", BORN_ON),
+        ("Mike", "Brennan", BORN_ON),
+        ("Micheal", "Brenan", BORN_ON),
+        ("Brenan", "Michael", BORN_ON),
+        ("Michael", "Brennan-Wojcik", BORN_ON),
+        ("M", "Brennan", BORN_ON),
+        ("Michael", "Brennan", "1980-04-03"),
+        ("Michael", "Brennan", "1930-03-04"),
     ],
 )
-async def test_an_investigator_is_offered_no_stranger(office, first_name, last_name, born_on, is_offered):
+async def test_an_investigator_is_offered_no_similar_person(office, first_name, last_name, born_on):
     await office.fills(first_name, last_name, born_on)
     await office.read_all()
     await office.open_linden()
     answer = await office.search("Michael", "Brennan", zip="06103")
-    assert (answer.outcome, len(answer.persons)) == (("choose", 1) if is_offered else ("no-data", 0))
+    assert (answer.outcome, len(answer.persons)) == ("no-data", 0)
     if born_on == BORN_ON:
         assert (await office.ask("SAM", "Michael", "Brennan", BORN_ON, zip="06103")).persons
 
@@ -301,13 +301,12 @@ async def test_an_investigator_is_offered_no_stranger_s_animal(office):
     animal = {"species": "02", "animal_name": "REX"}
     await office.fills("Michael", "Wojcik", BORN_ON, patient=animal)
     await office.fills("Michael", "Brenan", BORN_ON, patient=animal)
-    answer = await office.search("Michael", "Brennan", animal={})
-    assert [person.last_name for person in answer.persons] == ["BRENAN"]
+    assert (await office.search("Michael", "Brennan", animal={})).outcome == "no-data"
+    assert (await office.search("Michael", "Brenan", animal={})).outcome == "complete"
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("searched", ["Brennan", "Brenan"])
-async def test_a_patient_s_former_name_matches(office, searched):
+async def test_a_patient_s_former_name_matches(office):
     await office.fills("Nora", "Brennan", BORN_ON, filled_on=date(2026, 1, 5))
     await office.fills("Nora", "Wojcik", BORN_ON)
     await office.read_all()
@@ -315,10 +314,7 @@ async def test_a_patient_s_former_name_matches(office, searched):
     await office.send(PatientMerged(patient_id=keys["WOJCIK"], same_as=(keys["BRENNAN"],), **DECISION))
     await office.read_all()
     office.now += timedelta(minutes=1)  # A merge counts only if it precedes the approval.
-    answer = await office.search("Nora", searched)
-    if searched != "Brennan":
-        answer = await office.choose("KIM", answer, 1)
-    assert len(answer.report.fills) == 2
+    assert len((await office.search("Nora", "Brennan")).report.fills) == 2
 
 
 async def test_a_former_name_matches_after_its_fills_are_gone(office):
@@ -345,8 +341,8 @@ async def test_a_search_compares_only_visible_records(office):
         await office.send(PatientMerged(patient_id=keys["NORABRENAN"], same_as=hidden_keys, **DECISION)), Done
     )
     await office.read_all()
-    (person,) = (await office.search("Nora", "Brennan")).persons
-    assert (person.last_name, person.is_exact) == ("BRENAN", False)
+    assert (await office.search("Nora", "Brenan")).outcome == "complete"
+    assert (await office.search("Nora", "Brennan")).outcome == "no-data"
     for first_name in ("Ida", "Rex"):
         assert (await office.search(first_name, "Wojcik")).outcome == "no-data"
 
@@ -357,7 +353,9 @@ async def test_saved_replies_obey_a_later_classification_as_a_treatment_program(
         return await office.send(HistoryReportReopened(**fields))
 
     await office.fills("Nora", "Brenan", BORN_ON, prescriber={"npi": NPI, "last_name": "LINDEN", "first_name": "SAM"})
-    candidates = await office.search("Nora", "Brennan")
+    for middle_name in ("ANN", "BETH"):
+        await office.fills("Ida", "Wojcik", BORN_ON, patient={"middle_name": middle_name})
+    candidates = await office.search("Ida", "Wojcik")
     reports = [
         await office.search("Nora", "Brenan"),
         await office.collect(await office.decide(await office.request(prescriber=NPI))),

@@ -73,7 +73,7 @@ async def read_request(context: RequestContext, request_id: str, *, is_deciding:
 
     An administrator gets the patient of somebody else's request only to decide on it.
     """
-    # ``hides_others`` removes the patient from the requests of other users, except from pending ones if ``is_waiting`` is set.
+    # ``hides_others`` removes the patient from the requests of other users, but ``is_waiting`` keeps a pending or approved one's.
     answer = await context.read(
         HistoryRequestsListed, HistoryAnswer, only=request_id, hides_others=True, is_waiting=is_deciding
     )

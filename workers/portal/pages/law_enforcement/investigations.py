@@ -23,6 +23,7 @@ from workers.portal.routing import page
 from workers.portal.wording import format_date
 
 _DECISIONS: Final = {"approve": "Approve", "deny": "Deny"}
+_PERIOD_NAMES: Final = ("period.from_on", "period.to_on")
 
 
 @page("/cases", "cases")
@@ -116,10 +117,14 @@ def _get_decision_tag(request: ListedRequest) -> tuple[str, str]:
 @page("/admin/requests/{request}", "administer")
 async def decide_request(context: RequestContext) -> Response:
     """Show a request, and approve or deny it, or take back its approval."""
-    # An administrator sees the patient of another user's request only with ``is_deciding``, and only while it is pending.
+    # An administrator sees the patient of another user's request only with ``is_deciding``, while it is pending or approved.
     request = await read_request(context, context.path["request"], is_deciding=True)
     form = _build_decision_form(context, request)
-    if form.values.get("decision") == "approve":
+    if form.values.get("decision") == "deny":  # A denial has no date range.
+        for name in _PERIOD_NAMES:
+            form.values[name] = None
+            form.errors.pop(name, None)
+    elif form.is_posted:
         _check_approved_period(form, request.period.from_on, request.period.to_on)
     if await form.send(HistoryRequestDecided, request_id=request.request_id):
         verb = "approved" if form.values["decision"] == "approve" else "denied"
@@ -161,7 +166,9 @@ def _build_decision_form(context: RequestContext, request: ListedRequest) -> For
         Text("reason", "Reason", rows=3, is_optional=True, hint="The investigator will see this."),
         button="Save decision",
         initial={"period.from_on": request.period.from_on, "period.to_on": request.period.to_on},
-        errors={"nothing_to_decide": "This request is no longer pending, so your decision was not saved."},
+        errors={
+            "nothing_to_decide": "Your decision was not saved. The request is not pending, or its case or account is closed."
+        },
     )
 
 
@@ -178,7 +185,7 @@ def _build_take_back_form(context: RequestContext) -> Form:
 
 def _check_approved_period(form: Form, first_day: date, last_day: date) -> None:
     """Show an error for each approved date that lies outside the requested period."""
-    for name in ("period.from_on", "period.to_on"):
+    for name in _PERIOD_NAMES:
         entered_day = form.values[name]
         if entered_day is not None and not first_day <= entered_day <= last_day:
             form.fail(
