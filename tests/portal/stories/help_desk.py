@@ -72,6 +72,8 @@ async def test_10_a_locked_out_user_gets_an_answer(site):
 
     await take_step(staff, "Resolve", {"Resolution": "The password was reset."}, "Resolve ticket")
     await expect(staff.locator("main")).to_contain_text("It works again.")
+    await expect(staff.get_by_role("alert")).to_contain_text("changed after you opened the page")
+    await press(staff, "Resolve ticket")
     await take_step(staff, "Close", {}, "Close ticket")
     await page.reload()
     await expect(page.locator("main")).to_contain_text("Closed by the help desk")
