@@ -437,7 +437,7 @@ class OpenError(Shown):
     ``missing_total`` records that it awaits. ``awaits_file`` is true if it also awaits records that could not be read.
 
     Only users, not senders, get ``error_id``, for ``dispenser.error_dismissed``, and ``stored_fills``: the active records
-    that match the five fields.
+    that match the five fields. They also get ``is_compound`` if the record is one.
     """
 
     dispenser: str
@@ -456,6 +456,7 @@ class OpenError(Shown):
     missing_records: tuple[MissingRecord, ...] | None = None
     missing_total: int | None = None
     awaits_file: bool | None = None
+    is_compound: bool | None = None
 
 
 class MissingDays(Shown):

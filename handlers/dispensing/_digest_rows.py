@@ -77,6 +77,10 @@ def describe_overdue(context: DigestContext, overdue: Overdue) -> DigestEntry:
     is_task = not has_low_volume(overdue)
     if is_task and overdue.missing_fills:
         problem += f" (about {overdue.missing_fills:,.0f} prescriptions)"
+    if overdue.postponed:
+        problem += (
+            f"; data for {summarize_periods(overdue.postponed)} may be in a submission that we have not processed yet"
+        )
     entry = partial(DigestEntry, item=overdue.dispenser, since=overdue.due_on, is_late=is_task)
     if context.is_dashboard:
         return entry(_join("; ", problem, contact), reference=overdue.number, name=overdue.name)

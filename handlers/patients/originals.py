@@ -123,6 +123,8 @@ def _read_json_ingredient_field(ingredient: Mapping[str, Any], field: str) -> st
 
 
 def _read_json_field(record: Mapping[str, Any], field: str) -> str:
+    if field not in JSON_NAMES:  # A few fields exist only in files.
+        return ""
     value: Any = record
     for name in JSON_NAMES[field].split("."):  # The JSON name is a path, such as ``patient.address``.
         value = value.get(name)

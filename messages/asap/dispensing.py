@@ -43,6 +43,8 @@ NDC = "01"
 COMPOUND = "06"
 CANNABIS = "07"
 _OTHER_CODES = frozenset({"02", "03", "04", "05"})  # UPC, HRI, UPN, DIN
+COMPOUND_ID_PREFIX = "99999"
+"""A product ID with this prefix stands for a compound, and is not a real NDC."""
 VOID = "02"
 """DSP01 of a void."""
 NO_NDC = "-"
@@ -54,7 +56,6 @@ _KEY_POSITIONS = frozenset(
 )
 """The status, and the fields that identify a record (rule 48)."""
 _CONTROL = re.compile(r"[\x00-\x1f\x7f]")
-_COMPOUND_ID_PREFIX = "99999"
 _STATUSES = frozenset({"00", "01", VOID})  # new, revise, void
 _PRESCRIPTION_NUMBER_CHARS = 25  # ASAP's limit. A longer number gets only a warning.
 _FILL_COUNT_MAX = 99  # The refills, the fill number and the partial fill have two digits.
@@ -177,7 +178,7 @@ class DispensingChecks:
                 yield Finding("R14", "DSP08")
         elif qualifier == NDC:
             yield from self._check_ndc("DSP08", product)
-        elif qualifier == COMPOUND and not product.startswith(_COMPOUND_ID_PREFIX):
+        elif qualifier == COMPOUND and not product.startswith(COMPOUND_ID_PREFIX):
             yield self._build_ndc_finding("R09", "DSP08", product)
         elif qualifier in _OTHER_CODES:
             yield Finding("R09.other_code", "DSP07", found=qualifier)

@@ -15,6 +15,7 @@ _ERROR_MESSAGES: Final = {
         "Enter the NDC as it appears on the label, including hyphens (for example, 0093-0058-01). "
         "Without hyphens, it must have 11 digits."
     ),
+    "R10": "A code that begins with 99999 is for a compound. To report a compound with its ingredients, upload an ASAP file.",
     "R22": "Enter the prescriber's DEA number. It is required for a controlled substance.",
     "R23": (
         "Enter the prescriber's DEA number. "

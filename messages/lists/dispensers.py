@@ -82,7 +82,8 @@ class ListedDispenser(Shown):
     The latest ``closings`` (of errors), ``contact_changes``, ``zero_report_days``
     and ``daily_fills`` (its usual number on a day that has any) are included with ``only``. So are ``contacts_in_question``,
     and ``may_be_treatment_program``, which is true while its fills are hidden from law enforcement only until an
-    administrator decides (rule 98).
+    administrator decides (rule 98), and ``last_filled_on``, the date filled of its latest fill. ``postponed_days`` are missing,
+    but not overdue yet, because a submission that we have failed to process may report them.
     """
 
     number: str
@@ -112,6 +113,8 @@ class ListedDispenser(Shown):
     zero_report_days: ZeroReportDays | None = None
     may_be_treatment_program: bool | None = None
     contacts_in_question: tuple[ContactInQuestion, ...] | None = None
+    last_filled_on: Day | None = None
+    postponed_days: tuple[ListedDays, ...] | None = None
 
 
 class UncorrectedFile(Shown):

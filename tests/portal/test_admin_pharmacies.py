@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from dataclasses import replace
 from datetime import date, timedelta
 
 import pytest
@@ -14,6 +15,7 @@ from store.dispensing import publishers, treatment_statuses
 from tests.helpers.databases import rows
 from tests.portal.people import made_up
 from tests.portal.pharmacies import Pharmacy, pharmacy
+from workers.portal.wording import format_date
 
 pytestmark = pytest.mark.long
 
@@ -166,6 +168,47 @@ async def test_a_closing_that_is_yet_to_come_is_undone(portal, admin):
     assert ("Closes" in browser.text, "Up to date" in browser.text) == (False, True)
 
 
+async def test_a_closing_before_a_reported_fill_needs_a_confirmation_and_leaves_a_warning(portal, admin):
+    own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
+    await submit(portal, own, own.record("1"))
+    await browser.open(f"/admin/pharmacies/{own.dea}/close")
+    await browser.press("Close pharmacy", {"Last day": portal.today - timedelta(days=365)})
+    assert f"a prescription filled on {format_date(portal.today)}" in browser.error_at("The last day")
+    assert portal.counted.number("SELECT count(closed_on) FROM dispensers") == 0
+    assert "after its closure" in (await browser.press("Close pharmacy", {"The last day": True})).text
+    await (await browser.follow("Edit closure")).press("Close pharmacy", {"Last day": portal.today})
+    assert (browser.title, "after its closure" in browser.text) == (own.name, False)
+
+
+async def test_a_new_dea_number_asks_which_submitters_stay(portal, admin):
+    own, browser = await pharmacy(portal, submitters=("test", "vendor", "portal")), await portal.browser(admin)
+    form, new_dea = f"/admin/pharmacies/{own.dea}/change", made_up().form["dea_number"]
+    assert (await (await browser.open(form)).press("Save changes", {"DEA number": own.dea.lower()})).errors == []
+    await (await browser.open(form)).press("Save changes", {"DEA number": new_dea})
+    assert (len(browser.errors), "sold" in browser.text) == (2, True)
+    await browser.press("Save changes", {"Submitter “test”": "Remove", "Submitter “vendor”": "Keep"})
+    assert browser.path == f"/admin/pharmacies/{new_dea}"
+    assert [name in browser.text for name in ("account “test”", "account “vendor”", "web portal)")] == [
+        False,
+        True,
+        True,
+    ]
+    for dea in (own.dea, new_dea):
+        await submit(portal, replace(own, dea=dea), own.record(dea))
+    assert portal.counted.number("SELECT count(*) FROM dispensations") == 0
+
+
+@pytest.mark.parametrize(("days", "remaining"), [(0, ""), (9, "still has no data from")])
+async def test_dismissing_errors_says_what_remains(portal, admin, days, remaining):
+    own = await pharmacy(portal, submitters=("test",))
+    await submit(portal, own, own.record("1", DSP09="none"), own.record("2"))
+    portal.clock.later(days=days)
+    browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/errors")
+    await browser.press("Dismiss errors", {"Reason": "Never picked up."})
+    assert ("have been dismissed" in browser.text, remaining in browser.text) == (True, True)
+    assert ("further reminders" in browser.text) == bool(remaining)
+
+
 async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     own = await pharmacy(portal, submitters=("test",))
     await submit(portal, own, own.record("1", DSP09="none"), own.record("2", DSP09="none"))
@@ -259,6 +302,7 @@ async def test_a_treatment_program_s_fills_are_not_revealed_silently(portal, adm
     await browser.press("Save changes", {NOT_A_PROGRAM: True})
     assert "Warning: Law enforcement can now see" in browser.text
     await (await browser.open(form)).press("Save changes", {"DEA number": new_dea})
+    await browser.press("Save changes", {"Submitter “test”": "Keep"})
     await (await browser.follow("Edit details")).press("Save changes", {"Former numbers": [own.dea]})
     assert "must void those records first" in browser.text
 

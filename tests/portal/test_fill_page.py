@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import re
+from contextlib import contextmanager
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -42,7 +44,7 @@ class Practice:
 
     async def correct(self, changed):
         await self.browser.open("/reports/fill?state=correct")
-        return await self.browser.press(CORRECT, reported(self.answers) | self.answers | changed)
+        return await self.browser.press(CORRECT, reported(self.answers) | changed)
 
     async def withdraw(self, changed=None):
         await self.browser.open("/reports/fill?state=withdraw")
@@ -146,11 +148,31 @@ async def test_changes_take_effect_in_the_order_of_sending_whenever_their_forms_
     assert (await page.press(CORRECT, {"Days' supply": "5", "Quantity": "30.0"})).title == CORRECTED
     assert practice.stored("quantity, days_supply, revision") == [("30", 5, 2)]
     assert (await practice.correct({"Quantity": "20"})).title == CORRECTED
-    assert practice.stored() == [("20", 10)]
+    assert practice.stored() == [("20", 5)]
     assert (await page.send(withdrawal)).title == WITHDRAWN
     assert practice.stored() == []
     assert (await practice.enter({"Quantity": "20"})).title == STORED
     assert practice.stored() == [("20", 10)]
+
+
+async def test_a_correction_starts_empty_and_needs_a_change(practice):
+    page = await practice.enter({"Refills authorized": "2"})
+    await page.press("Correct this record")
+    labels = ("Last name", "Refills authorized", "Quantity", "DEA number", "Reported quantity")
+    assert [page.value(label) for label in labels] == ["", "", "", "", "30"]
+    assert (await page.press(CORRECT)).errors == ["Enter the information that you want to correct."]
+
+
+async def test_a_correction_asks_before_it_moves_a_fill_to_another_patient(portal, practice):
+    await practice.enter()
+    page = await practice.correct({"Last name": "Birch"})
+    assert ("does not match" in page.error_at("Reason for the change"), "Larch" in page.response.text) == (True, False)
+    assert portal.counted.number("SELECT count(*) FROM audit WHERE outcome = 'refused other_patient'") == 1
+    assert not [mail for mail in await portal.mails(practice.vet.email) if "was rejected" in mail.text]
+    await page.press(CORRECT, {"Reason for the change": "Different patient"})
+    assert (bool(page.error_at("Street address")), practice.stored("patient_last_name")) == (True, [("Larch",)])
+    assert (await page.press(CORRECT, {"Reason for the change": "Same patient"})).title == CORRECTED
+    assert practice.stored("patient_first_name, patient_last_name, species") == [("Jo", "Birch", "02")]
 
 
 async def test_a_change_that_cannot_be_made_whole_changes_nothing(practice):
@@ -226,9 +248,9 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     assert ("There are no records to correct" in page.text, page.errors) == (True, [])
 
 
-@pytest.mark.parametrize(("days", "words"), [("10", "The record for prescription V-17 was accepted"), ("0", "supply")])
-async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, practice, monkeypatch, days, words):
-    page = await practice.browser.open("/reports/fill")
+@contextmanager
+def holding_files(portal, monkeypatch):
+    """Keep uploaded files from the workers, and yield the list that collects them."""
     process, ask, queue = type(portal.processor).process, portal.broker.ask, []
 
     async def keep_files(processor, attempt):
@@ -242,6 +264,23 @@ async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, prac
     with monkeypatch.context() as slow:
         slow.setattr(type(portal.processor), "process", keep_files)
         slow.setattr(portal.broker, "ask", wait_for_no_file)
+        yield queue
+
+
+async def test_a_slow_workers_question_about_the_patient_comes_by_email(portal, practice, monkeypatch):
+    await practice.enter()
+    with holding_files(portal, monkeypatch) as queue:
+        await practice.correct({"Last name": "Birch"})
+    portal.clock.later(minutes=2)
+    await portal.processor.process(*queue)
+    text = (await portal.mail(practice.vet.email, "was rejected")).text
+    assert [word for word in ("V-17", "does not match", "Birch", "Larch") if word in text] == ["V-17", "does not match"]
+
+
+@pytest.mark.parametrize(("days", "words"), [("10", "The record for prescription V-17 was accepted"), ("0", "supply")])
+async def test_a_slow_workers_result_comes_by_e_mail_and_on_request(portal, practice, monkeypatch, days, words):
+    page = await practice.browser.open("/reports/fill")
+    with holding_files(portal, monkeypatch) as queue:
         await page.press(ENTER, practice.answers | {"Days' supply": days})
     assert (page.title, practice.stored()) == ("Submission received, validation pending", [])
     portal.clock.later(minutes=2)
@@ -312,10 +351,7 @@ async def test_her_reports_show_each_fills_key_and_fill_it_in_for_her_alone(port
     assert "V-17" not in (await other.browser.open("/reports")).html_without_tokens
 
     await page.press("Correct prescription V-17")
-    rest = {
-        label: text for label, text in practice.answers.items() if label not in ("Prescription number", "Date filled")
-    }
-    assert (await page.press(CORRECT, rest | {"Quantity": "20", "Refills authorized": "2"})).title == CORRECTED
+    assert (await page.press(CORRECT, {"Quantity": "20"})).title == CORRECTED
     assert practice.stored("prescription_number, fill_number, partial_fill, quantity") == [("V-17", 1, 2, "20")]
     await page.press("Void this record")
     withdrawal = page.filled(WITHDRAW)
@@ -331,7 +367,7 @@ async def test_a_fill_with_a_mistyped_ndc_asks_for_a_look_until_it_is_corrected(
     await know_tramadol(portal)
     page = await practice.enter({"NDC": "0093-9958-01"})
     assert "Accepted with a warning" in (await page.open("/reports")).text
-    await practice.correct({})
+    await practice.correct({"NDC": practice.answers["NDC"]})
     assert "with a warning" not in (await page.open("/reports")).text
 
 
@@ -483,6 +519,17 @@ async def test_an_error_of_a_fill_that_was_not_dispensed_closes_with_one_confirm
     assert portal.counted.number("SELECT count(*) FROM dispensations") == 0
     office = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin/pharmacies/{own.dea}")
     assert f"was not dispensed. {own.email}" in office.text
+
+
+async def test_a_rejected_compound_asks_for_a_file_and_cannot_be_entered_without_ingredients(portal, practice):
+    own = await pharmacy(portal, email=practice.vet.email)
+    page, ingredient = practice.browser, {"CDI01": "1", "CDI02": "01", "CDI03": "00093005801", "CDI04": "3"}
+    compound = replace(own.record("8006", DSP07="06", DSP08="99999000001", DSP10="0"), ingredients=[ingredient])
+    await upload_records(page, own, "1", compound)
+    assert ("upload a corrected ASAP file" in page.text, "Re-enter" in page.text) == (True, False)
+    await practice.enter({"Pharmacy or practice": own.name, "Prescription number": "8006", "NDC": "99999-0000-01"})
+    assert ("upload an ASAP file" in page.error_at("NDC"), practice.stored()) == (True, [])
+    assert "Prescription 8006" in (await page.open("/reports")).text
 
 
 async def test_a_rejected_void_offers_to_void_and_not_to_enter_the_fill_again(portal, practice):

@@ -176,7 +176,7 @@ async def test_an_older_form_does_not_bring_back_a_dropped_officer(portal, admin
 
 @pytest.mark.parametrize("has_mistake", [False, True])
 async def test_an_older_form_does_not_undo_a_sale(portal, admin, has_mistake):
-    own, new_dea = await pharmacy(portal), made_up().form["dea_number"]
+    own, new_dea = await pharmacy(portal, submitters=["portal"]), made_up().form["dea_number"]
     older, newer = [await tab(portal, admin, f"/admin/pharmacies/{own.dea}/change") for _ in range(2)]
     await newer.press("Save changes", {"Name": "Buyer Drugs", "DEA number": new_dea})
     await older.press("Save changes", {"Phone number": "860-555-0199", "Additional contacts": "@" * has_mistake})

@@ -31,7 +31,7 @@ _BOOKKEEPING: Final[Mapping[type, Any]] = {
     },
     ListedDispenser: {
         "last_report_on", "covered_to", "missing_from", "days_overdue", "gaps", "zero_report_days", "open_errors",
-        "closings", "daily_fills",
+        "closings", "daily_fills", "last_filled_on", "postponed_days",
     },
     ListedProgramme: set(ListedProgramme.model_fields),
     ListedRegistration: {"cursor"},

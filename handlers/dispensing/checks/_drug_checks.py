@@ -29,7 +29,7 @@ from handlers.drugs.plausibility import (
 )
 from handlers.patients.originals import read_ingredients, read_original
 from handlers.program.policy import Policy
-from messages.asap.dispensing import NDC
+from messages.asap.dispensing import COMPOUND_ID_PREFIX, NDC
 from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import Finding
 from store.dispensing.dispensations import Content
@@ -37,8 +37,6 @@ from store.dispensing.drugs import Drug
 
 ANIMAL: Final = "02"
 """The species code (PAT20) of a veterinary patient."""
-_COMPOUND_PREFIX: Final = "99999"
-"""A product ID with this prefix stands for a compound, and is not a real NDC."""
 _YEAR_DAYS: Final = 365
 """Check R12 already warns of a longer supply."""
 _ALL_UNITS_SAFE: Final = (0, inf)
@@ -164,4 +162,4 @@ def omit_not_reportable(findings: Iterable[Finding]) -> list[Finding]:
 
 def is_ndc(product: str, policy: Policy) -> bool:
     """Return whether a product ID has the form of a National Drug Code."""
-    return len(product) == policy.ndc_digits and product.isdigit() and not product.startswith(_COMPOUND_PREFIX)
+    return len(product) == policy.ndc_digits and product.isdigit() and not product.startswith(COMPOUND_ID_PREFIX)

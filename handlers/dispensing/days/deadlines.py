@@ -8,7 +8,7 @@ from datetime import date, datetime, timedelta
 from types import MappingProxyType
 from typing import Final, NamedTuple, get_args
 
-from handlers.dispensing.days.coverage import MissingPeriod, estimate_daily_fills, find_missing_periods
+from handlers.dispensing.days.coverage import MissingPeriod, estimate_daily_fills, find_missing_periods, is_within
 from handlers.program.dates import is_business_day, next_business_day
 from handlers.program.policy import Policy
 from handlers.secrets.held_messages import POSTPONEMENT_MAX, HeldMessages
@@ -107,6 +107,8 @@ class Overdue:
     """All overdue days that are followed up."""
     daily_fills: float | None = None
     """Its usual number of fills on a day that has any. It is 0 if it sends only zero reports, and None if it is unknown."""
+    postponed: Sequence[MissingPeriod] = ()
+    """The days that would be overdue too, if we had not failed to process a submission that may report them."""
 
     @property
     def missing_fills(self) -> float:
@@ -235,6 +237,15 @@ def find_periods_to_remind_of(
     return find_overdue_periods(dispenser, today, policy, excused=[*excused, *dismissed, *rejected])
 
 
+def find_postponed_days(
+    dispenser: DispenserHistory, today: date, policy: Policy, postponed: Sequence[Period]
+) -> list[MissingPeriod]:
+    """Return the overdue days that are left out of the follow-up only because they are within the postponed periods."""
+    periods = find_periods_to_remind_of(dispenser, today, policy) if postponed else ()
+    days_by_period = ([day for day in missing.days if is_within(day, postponed)] for missing in periods)
+    return [MissingPeriod(days) for days in days_by_period if days]
+
+
 def find_next_due_submission(dispenser: DispenserHistory, today: date, policy: Policy) -> tuple[date, date] | None:
     """Return the first day that is owed after the last reported day, and its deadline, or None if no submission is due."""
     if today < policy.first_day or _is_exempt(dispenser, today):
@@ -277,6 +288,7 @@ def check_overdue(
         business_days=business_days_overdue(deadline, today, policy, dispenser.exemptions),
         periods=periods,
         daily_fills=estimate_daily_fills(dispenser) or None,
+        postponed=find_postponed_days(dispenser, processed_before or today, policy, excused),
     )
 
 

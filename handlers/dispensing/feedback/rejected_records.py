@@ -10,6 +10,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.checks.comparison import SentRecord
 from handlers.dispensing.feedback.last_words import Goal, find_goals, read_valid_values
 from handlers.dispensing.feedback.waiting_reports import warn_reports
+from messages.asap.dispensing import COMPOUND
 from messages.dispensation import DispensationRecordSubmitted
 from store.contract import Transaction
 from store.dispensing import submissions
@@ -61,6 +62,8 @@ async def open_errors(
             known_quantities=() if is_gone else known_quantities,
         )
         if not any(map(awaited.is_settled_by, _list_newer_changes(records, created_at))):
+            product_type = read_valid_values(error.text, invalid_fields=())("DSP07")
+            awaited = awaited._replace(is_compound=product_type == COMPOUND)
             opened.append(error._replace(awaited=awaited, replaced=replaced))
             if error.sent_under not in foreign_numbers:
                 fills.append((AwaitedFill(error.dispenser, error.prescription_number, error.filled_on), wanted))

@@ -139,6 +139,13 @@ def _describe_fill(
     return variables
 
 
+def mail_refused_fill(context: HandlerContext[Any, Any], contact: str, prescription: str, *, advice: str) -> None:
+    """Tell the person who entered a fill in a portal form why it was refused before it could be checked."""
+    variables: _Variables = {"outcome": "refused", "advice": [advice], "entered_by": contact}
+    variables |= _describe_file(context, file_name="", transaction=None)
+    context.notify("submission.fill_report", contact, variables | {"prescription": sanitize_identifier(prescription)})
+
+
 def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
     if report.status != "accepted":
         return "refused"

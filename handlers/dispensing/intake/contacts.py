@@ -8,6 +8,7 @@ from collections.abc import Collection, Mapping
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.checks.parsing import ParsedSubmission, read_file
 from handlers.dispensing.feedback.reports import get_pharmacy_number
+from handlers.dispensing.intake.form_corrections import complete_correction
 from handlers.dispensing.intake.form_files import refuse_unless_all_apply
 from handlers.dispensing.intake.submissions import store_submission
 from handlers.outcomes import Done, Refuse
@@ -49,9 +50,11 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     if other_numbers := numbers.difference(own_pharmacies):
         numbers -= await _select_unregistered(context, submission, other_numbers, own_pharmacies)
     refuse_other_pharmacies(numbers, own_pharmacies, "content")
+    if message.is_correction and submission.report.form != "failed":
+        submission = await complete_correction(context, contact)
     if message.is_from_form:
         # The portal generated this file from a web form, so it must take effect completely or not at all.
-        await refuse_unless_all_apply(context, submission, file_name=message.file_name or "", contact=contact)
+        await refuse_unless_all_apply(context, submission, contact)
     return await store_submission(
         context, submission, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
     )

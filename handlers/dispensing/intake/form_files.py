@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import timedelta
 from typing import Final
 
-from handlers.context import AnyContext
+from handlers.context import AnyContext, HandlerContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.former_numbers import resolve_former_numbers
 from handlers.dispensing.checks.parsing import ParsedSubmission
@@ -24,7 +24,9 @@ from handlers.dispensing.checks.register_checks import (
 from handlers.dispensing.feedback.report_emails import mail_reports
 from handlers.dispensing.feedback.reports import build_result
 from handlers.outcomes import Refuse
+from messages.asap.dispensing import COMPOUND_ID_PREFIX
 from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
+from messages.dispensation import DispensationFileUploaded
 from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 from store.dispensing.dispensations import Content
@@ -32,33 +34,36 @@ from store.dispensing.equivalent_keys import EquivalentRecord, is_other_patient,
 from store.fill_rows import RecordKey
 
 _ALREADY_STORED: Final = Finding("R30", "DSP02")
+_NO_INGREDIENTS: Final = Finding("R10", "DSP08")
 _UNKNOWN_BY_STATUS: Final = {"revise": UNKNOWN_REVISED, "void": UNKNOWN_VOIDED}
 _PORTAL_WAIT: Final = timedelta(seconds=10)
 """A portal waits a little longer for the answer. After that, only an email reaches the person."""
 
 
 async def refuse_unless_all_apply(
-    context: AnyContext, submission: ParsedSubmission, *, file_name: str, contact: str
-) -> None:
-    """Refuse the file unless each of its records can do what its status says.
+    context: HandlerContext[DispensationFileUploaded, ParsedSubmission], submission: ParsedSubmission, contact: str
+) -> Sequence[RecordKey]:
+    """Refuse the file unless each of its records can do what its status says. Return the stored keys that it would void.
 
     The person still has the form, so a refusal leaves no submission and no open error. ``contact`` is their email address.
     """
     products = {product for run in submission.runs for content in run.contents for product in content.products}
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
     errors = ErrorCollector(submission.rules, submission.report.faults, submission.report.faults_total)
-    if not await _may_close_errors(context, submission, registrations):
-        await _report_conflicts(context.tx, submission, registrations, errors)
+    voided_keys: Sequence[RecordKey] = ()
+    if context.message.is_correction or not await _may_close_errors(context, submission, registrations):
+        voided_keys = await _report_conflicts(context.tx, submission, registrations, errors)
 
     # The remaining checks store nothing, and only a refusal uses their report.
     as_failed = _mark_as_failed(submission, errors)
     dry_run = CheckedSubmission(as_failed, register_checks, registrations)
     has_rejected_records = any(counts.with_errors for counts in dry_run.report.pharmacies)
     if submission.runs and not errors.failed and not has_rejected_records:
-        return
+        return voided_keys
 
-    needs_email = _has_portal_stopped_waiting(context)
+    needs_email = has_portal_stopped_waiting(context)
     if needs_email:
+        file_name = context.message.file_name or ""
         await mail_reports(
             context, as_failed, dry_run, counts=(), sources=registrations, file_name=file_name, contact=contact
         )
@@ -71,7 +76,8 @@ def _mark_as_failed(submission: ParsedSubmission, errors: ErrorCollector) -> Par
     return replace(submission, report=report)
 
 
-def _has_portal_stopped_waiting(context: AnyContext) -> bool:
+def has_portal_stopped_waiting(context: AnyContext) -> bool:
+    """Return whether the reply will come too late for the page, so that a refusal needs an email."""
     sent_at = context.envelope.sent_at or context.received_at
     return context.now - sent_at > _PORTAL_WAIT
 
@@ -90,8 +96,8 @@ async def _may_close_errors(
 
 async def _report_conflicts(
     tx: Transaction, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration], errors: ErrorCollector
-) -> None:
-    """Fail the file for each record that cannot do what its status says."""
+) -> list[RecordKey]:
+    """Fail the file for each record that cannot do what its status says. Return the stored keys that it would void."""
     # A record may belong under one of its pharmacy's former numbers.
     relocated = await resolve_former_numbers(tx, submission.runs, registrations, is_from_form=True)
     targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
@@ -101,10 +107,12 @@ async def _report_conflicts(
     equivalents = await load_active_equivalents(tx, list(keys.difference(active_keys)))
     active_keys.update(*equivalents.values())
 
+    voided_keys = []
     for run, targets in zip(submission.runs, targets_by_run, strict=True):
         for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
             key = None if target is None else _choose_key(target, equivalents[target.identity])
-            if conflict := _find_conflict(run.status, key, active_keys):
+            lacks_ingredients = sent.product_id.startswith(COMPOUND_ID_PREFIX) and not sent.ingredients
+            if conflict := _NO_INGREDIENTS if lacks_ingredients else _find_conflict(run.status, key, active_keys):
                 errors.note(
                     conflict,
                     line,
@@ -115,6 +123,8 @@ async def _report_conflicts(
                 )
             elif run.status == "void" and key is not None:  # Its replacement may have the same key.
                 active_keys.discard(key)
+                voided_keys.append(key)
+    return voided_keys
 
 
 def _choose_key(record: Content, equivalents: Mapping[RecordKey, EquivalentRecord]) -> RecordKey:

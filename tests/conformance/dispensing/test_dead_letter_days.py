@@ -13,6 +13,7 @@ import pytest
 
 from messages.dispensation import DispensationFileSubmitted, DispensationZeroReported
 from messages.dispenser import Days
+from messages.lists.dispensers import ListedDays
 from tests.helpers.late_messages import LateMessageOffice
 from tests.helpers.pharmacy_files import file, register
 from tests.helpers.reporting_month import CONTACT, DEA, ReportingMonth, fill, june
@@ -66,6 +67,19 @@ async def test_the_reminder_and_the_task_wait_for_a_week_after_the_deadline(offi
         assert await month.remind_of_days(day) == []
     assert await month.remind_of_days(11) == ["June 2, 2026"]
     assert any(DEA in row for row in await month.tasks(11))
+
+
+async def test_the_task_and_the_pharmacys_entry_name_the_postponed_days(office):
+    month = await begin(office)
+    await fail_file(month, office, 15, fill(15))
+    month.go_to(17)
+    (task,) = [row for row in await month.tasks(17) if DEA in row]
+    assert "no data reported for June 2 to June 8, 2026; data for June 9 to June 15, 2026 may be in a" in task
+    entries = {
+        entry.number: entry.postponed_days
+        for entry in await month.read_list("dispensers", administrator="a@example.org")
+    }
+    assert entries == {DEA: (ListedDays(from_on=june(9), to_on=june(15)),), "AS1234563": None}
 
 
 async def test_no_task_arises_within_that_week_even_if_reminders_are_few(office):

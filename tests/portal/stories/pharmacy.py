@@ -6,8 +6,10 @@ from datetime import timedelta
 from playwright.async_api import expect
 
 from tests.portal.chromium import check, fill, press
-from tests.portal.people import made_up
+from tests.portal.patients import BORN_ON, asking, new_last_name
+from tests.portal.people import ADMIN, made_up
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
+from workers.local.portal_user import PORTAL_USER
 
 
 async def entered(site, own):
@@ -88,7 +90,7 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     await page.reload()
     await expect(heading).to_have_text("Prescription accepted")
     await page.go_forward()
-    await fill(page, {"Quantity": "20"})
+    await fill(page, {"Quantity": "20", "DEA number": answers["DEA number"]})
     await press(page, "Submit correction")
     await expect(heading).to_have_text("Record corrected")
 
@@ -102,6 +104,73 @@ async def test_a_veterinarian_with_only_the_address_enters_corrects_and_withdraw
     await expect(heading).to_have_text("Record voided")
     for outcome in ("accepted", "corrected", "voided"):
         await site.mail(own.email, f"Your prescription record was {outcome}")
+
+
+async def test_a_corrected_quantity_keeps_the_reports_active_dose(site):
+    own, doctor, last_name = await pharmacy(site), await site.person(), new_last_name()
+    filled_on, sold_on = site.today - timedelta(days=12), site.today - timedelta(days=2)
+    days = {"DSP03": f"{filled_on:%Y%m%d}", "DSP05": f"{filled_on:%Y%m%d}", "DSP17": f"{sold_on:%Y%m%d}"}
+    patient = {"PAT07": last_name, "PAT08": "Imogen", "PAT18": f"{BORN_ON:%Y%m%d}"}
+    page = await entered(site, own)
+    await send(page, own.file("1", own.record("5150", DSP08="00406051201", DSP09="40", **days, **patient)))
+
+    async def expect_dose(dose):
+        await site.until_idle()
+        reader = await site.browser(doctor)
+        await reader.goto("/search")
+        await fill(reader, asking("Imogen", last_name))
+        await press(reader, "Search")
+        await expect(reader.locator("main")).to_contain_text(dose)
+        await expect(reader.locator("main")).not_to_contain_text("No reported fills are active")
+
+    await expect_dose("30 MME")
+    await page.goto("/reports")
+    await press(page, "Enter, correct or void")
+    await press(page, "Correct a record")
+    key = reported({"Prescription number": "5150", "Date filled": filled_on, "Quantity": "40"})
+    await fill(page, key | {"Quantity": "60", "First name": "Ingrid"})
+    await press(page, "Submit correction")
+    await expect(page.get_by_role("alert")).to_contain_text("does not match the record on file")
+    await check(page)
+    await fill(page, {"First name": ""})
+    async with page.expect_navigation():
+        await page.get_by_label("First name").first.press("Enter")
+    await expect(page.get_by_role("heading", level=1)).to_have_text("Record corrected")
+    await expect(page.locator("main")).not_to_contain_text(last_name)
+    await check(page)
+    await expect_dose("45 MME")
+
+
+async def test_an_administrator_dismisses_an_error_and_enters_a_sale_and_a_closure(site):
+    own = await pharmacy(site, submitters=("portal", PORTAL_USER, "sellers-vendor"))
+    contact, page = await entered(site, own), await site.browser(await site.person(ADMIN))
+    await send(contact, own.file("1", own.record("1"), own.record("2", DSP07="06", DSP08="99999000001")))
+    await contact.goto("/reports")
+    await expect(contact.get_by_role("link", name="upload a corrected ASAP file")).to_be_visible()
+    await check(contact)
+    await page.goto(f"/admin/pharmacies/{own.dea}/errors")
+    await fill(page, {"Reason": "It was never picked up."})
+    await press(page, "Dismiss errors")
+    await expect(page.get_by_text("The errors have been dismissed.", exact=True)).to_be_visible()
+
+    await page.goto(f"/admin/pharmacies/{own.dea}/change")
+    await fill(page, {"DEA number": made_up().form["dea_number"]})
+    await press(page, "Save changes")
+    await check(page)
+    for question in await page.get_by_role("group", name="Submitter “").all():
+        await question.get_by_label("Remove").check()
+    await press(page, "Save changes")
+    await expect(page.locator("main")).to_contain_text("Your changes have been saved")
+    await expect(page.locator("main")).not_to_contain_text("sellers-vendor")
+
+    await press(page, "Close pharmacy permanently")
+    await fill(page, {"Last day of dispensing": site.today - timedelta(days=365)})
+    await press(page, "Close pharmacy")
+    await check(page)
+    await fill(page, {"The last day is correct": True})
+    await press(page, "Close pharmacy")
+    await expect(page.get_by_text("after its closure")).to_be_visible()
+    await check(page)
 
 
 async def test_the_form_for_one_fill_asks_only_what_applies(site):

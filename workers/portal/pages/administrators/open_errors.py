@@ -102,9 +102,11 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         return context.redirect(
             "/admin/today", "These errors have already been corrected or dismissed. No further action is needed."
         )
-    chosen = [files[key].model_dump(include={"file", "number", "problem"}) for key in form.values.get("errors") or ()]
-    if await form.send(DispenserErrorsClosed, errors=chosen):
-        return context.redirect("/admin/today", "The errors have been dismissed. No more reminders will be sent.")
+    chosen = [files[key] for key in form.values.get("errors") or ()]
+    errors = [file.model_dump(include={"file", "number", "problem"}) for file in chosen]
+    if await form.send(DispenserErrorsClosed, errors=errors):
+        notice = f"The errors have been dismissed. {await _describe_remaining(context, chosen)}"
+        return context.redirect("/admin/today", notice.strip())
     return context.render(
         "dispensers/errors.html",
         "Dismiss submission errors",
@@ -114,6 +116,22 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         has_more=rows.next is not None,
         back=("Pharmacies", "/admin/pharmacies"),
     )
+
+
+async def _describe_remaining(context: RequestContext, dismissed: Sequence[UncorrectedFile]) -> str:
+    """Say what the pharmacies of the dismissed errors still owe."""
+    numbers = {file.dispenser for file in dismissed if file.dispenser}
+    if len(numbers) != 1:
+        return "Reminders about any other errors or missing days will continue."
+    pharmacy = await context.read_one("dispensers", ListedDispenser, *numbers)
+    problems = []
+    if pharmacy.open_errors:
+        problems.append(format_count(pharmacy.open_errors, "open error"))
+    if pharmacy.missing_from:
+        problems.append(f"no data from {wording.format_date(pharmacy.missing_from)} onward")
+    elif pharmacy.days_overdue is not None or pharmacy.postponed_days:
+        problems.append("other missing days")
+    return f"{pharmacy.name} still has {' and '.join(problems)}, and may get further reminders." if problems else ""
 
 
 async def _load_single_pharmacy(context: RequestContext, files: Sequence[UncorrectedFile]) -> ListedDispenser | None:

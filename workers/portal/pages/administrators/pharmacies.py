@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Sequence
+from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date
 from typing import Any, Final, get_args
@@ -20,11 +21,14 @@ from messages.dispenser import (
     DispenserExemptionDeclared,
     DispenserExemptionEnded,
     DispenserRegistered,
+    DispenserSenderDecided,
     RemovableDetail,
 )
+from messages.errors import Transient
 from messages.list import ListedTicket
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
 from messages.message import Email
+from messages.values.typed import normalize_identifier
 from workers.portal import wording
 from workers.portal.fields import Checkbox, Choice, Date, Field, Group, Mistake, Text
 from workers.portal.form_data import FormData
@@ -32,6 +36,7 @@ from workers.portal.forms import Form
 from workers.portal.pages.dispensers.dispenser_request import read_registration_request
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
+from workers.portal.sending import Refused
 from workers.portal.text_input import parse_addresses
 
 _BACK: Final = ("Pharmacies", "/admin/pharmacies")
@@ -289,21 +294,57 @@ async def change_pharmacy(context: RequestContext) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
     pharmacy = await _load_pharmacy(context)
     initial = _build_initial_values(pharmacy, reopens="reopens" in context.request.query_params)
-    form = Form(context, *_list_change_fields(pharmacy, context.today), button="Save changes", initial=initial)
+    questions = _ask_about_submitters(context, pharmacy)
+    fields = _list_change_fields(pharmacy, context.today)
+    if questions:
+        fields.insert(0, Group("The DEA number has changed. Who may still report?", *questions.values()))
+    form = Form(context, *fields, button="Save changes", initial=initial)
     _validate_decision(form, pharmacy)
+    leaving = [sender for sender, question in questions.items() if form.values.get(question.name) == "remove"]
     if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
+        with suppress(Refused, Transient):  # The notice names each submitter that is still there.
+            for sender in leaving:
+                await context.send(DispenserSenderDecided, dispenser=number, sender=sender, is_allowed=False)
         changed = await context.read_one("dispensers", ListedDispenser, number)
         if answer.result and not changed.may_be_treatment_program:  # The page itself warns of an open decision.
             notice = f"Warning: {answer.result['warning']} Your changes have been saved."
         else:
             notice = "Your changes have been saved. Any new contacts will receive reporting instructions by email."
+        if staying := ", ".join(sender for sender in leaving if sender in changed.submitters):
+            notice = (
+                f"Warning: These submitters have not been removed yet: {staying}. Check “Manage submitters”. {notice}"
+            )
         return _redirect_to_pharmacy(context, changed, notice)
+    if leaving:
+        form.report_unsent_steps("Remove the seller’s submitters under “Manage submitters”.")
     advice = (
-        "If you add or remove a contact, the existing contacts will be notified by email. The pharmacy’s authorized "
-        "data submitters will not change."
+        "If you add or remove a contact, the existing contacts will be notified by email. If the pharmacy was sold, "
+        "enter the buyer’s DEA number and replace the seller’s contacts. The pharmacy keeps its records, and you will be "
+        "asked which data submitters may still report for it."
     )
     return _render_action_form(context, pharmacy, form, "Edit pharmacy details", advice)
+
+
+def _ask_about_submitters(context: RequestContext, pharmacy: ListedDispenser) -> dict[str, Choice]:
+    """Return a question for each submitter account if the posted form replaces the DEA number, as a sale does."""
+    posted_dea = normalize_identifier(context.posted.get("dea"))
+    if not (context.posted.texts and pharmacy.dea) or posted_dea == pharmacy.dea or context.is_outdated:
+        return {}
+    return {
+        sender: Choice(
+            f"submitter_{index}",
+            f"Submitter “{sender}”",
+            options={
+                "keep": "Keep: it still reports for this pharmacy",
+                "remove": "Remove: it reported for the seller",
+            },
+            is_sent=False,
+            errors={"missing": "Select whether to keep this submitter."},
+        )
+        for index, sender in enumerate(pharmacy.submitters)
+        if sender != context.site.publisher.user  # The contacts decide who may use the portal.
+    }
 
 
 def _build_initial_values(pharmacy: ListedDispenser, *, reopens: bool) -> dict[str, Any]:
@@ -439,6 +480,7 @@ async def close_pharmacy(context: RequestContext) -> Response:
     form = Form(
         context,
         last_day_field,
+        *_ask_about_early_closing(context, pharmacy, last_day_field),
         *([stop_reminders_field] if has_missing_reports else []),
         button="Close pharmacy",
         initial=dict(pharmacy),
@@ -452,6 +494,25 @@ async def close_pharmacy(context: RequestContext) -> Response:
         "will be retained, and its contacts will still be able to submit data."
     )
     return _render_action_form(context, pharmacy, form, "Close pharmacy", advice)
+
+
+def _ask_about_early_closing(context: RequestContext, pharmacy: ListedDispenser, last_day_field: Date) -> list[Field]:
+    """Return a confirmation if the posted day is before one that the pharmacy has reported, as one in the wrong year is."""
+    try:
+        closed_on = last_day_field.read(context.posted)
+    except Mistake:
+        return []
+    if closed_on in (None, pharmacy.closed_on):
+        return []
+    if pharmacy.last_filled_on and closed_on < pharmacy.last_filled_on:
+        reason = f"This pharmacy has reported a prescription filled on {wording.format_date(pharmacy.last_filled_on)}"
+    elif closed_on < min(pharmacy.covered_to, context.today):
+        reason = f"This pharmacy was listed as open through {wording.format_date(pharmacy.covered_to)}"
+    else:
+        return []
+    error = f"{reason}, after the date that you entered. Change the date, or confirm that the last day is correct."
+    hint = "Missing days after this date will no longer be shown, and their reminders will stop."
+    return [Checkbox("is_confirmed", "The last day is correct", hint=hint, is_sent=False, errors={"missing": error})]
 
 
 async def _load_pharmacy(context: RequestContext) -> ListedDispenser:

@@ -5,7 +5,8 @@ fields. A fill's *key* is DSP02 (prescription number), DSP05 (date filled), DSP0
 DSP13 (partial fill). Fields with the prefix ``REPORTED`` hold the key of the fill to correct or void. The back end
 replies with a status report, whose ``faults`` are validation errors and warnings.
 
-No page reads more of a stored fill than its key. Answers reach the next form by POST, never in a URL or a cookie.
+No page reads more of a stored fill than its key, so a correction sends only what was typed, and the back end keeps the
+rest. Answers reach the next form by POST, never in a URL or a cookie.
 Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
 """
 
@@ -24,19 +25,20 @@ from messages.asap.fields import ANIMAL
 from messages.asap.form_messages import format_form_error
 from messages.dispensation import DispensationFileUploaded
 from messages.errors import Invalid, Transient
+from messages.form_file import FIRST_RECORD_LINE, KEY_FIELDS, build_records, parse_typed_ndc, write_file
 from messages.list import OpenError
 from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.results import ReportedFault, SubmissionReport
 from workers.portal.fields import Choice, Date, Field, Group, Hidden
-from workers.portal.fill_file import FIRST_RECORD_LINE, KEY_FIELDS, build_records, parse_typed_ndc, write_file
 from workers.portal.forms import Form
 from workers.portal.pages.dispensers.fill_defaults import load_default_answers
 from workers.portal.pages.dispensers.fill_questions import (
     ABROAD,
-    INHERITED_KEY_FIELDS,
+    PATIENT_CHANGE,
     PRESCRIBER,
     REPORTED,
+    build_correction_groups,
     build_fill_groups,
     build_reported_key_group,
 )
@@ -108,7 +110,7 @@ async def submit_fill_form(context: RequestContext) -> Response:
     form = await _build_form(context, mode, portal_pharmacies)
     _check_patient(form)
     if form.is_valid and mode is _CORRECT:
-        _default_to_reported_key(form)
+        _check_correction(form)
     faults: Sequence[ReportedFault] = ()
     report = await _submit_fill(context, form, mode) if form.is_valid else None
     if report is not None:
@@ -159,7 +161,7 @@ def prefill_from_fill(fill: OwnFill) -> dict[str, str]:
         "DSP13": fill.partial_fill or "",
     }
     key |= Date("DSP05").inputs(fill.filled_on)
-    return {"dispenser": fill.dispenser, "DSP09": fill.quantity} | {REPORTED + name: str(key[name]) for name in key}
+    return {"dispenser": fill.dispenser} | {REPORTED + name: str(key[name]) for name in key}
 
 
 async def _build_form(context: RequestContext, mode: _Mode, pharmacies: Sequence[OwnPharmacy]) -> Form:
@@ -179,7 +181,7 @@ async def _load_initial_answers(
     context: RequestContext, mode: _Mode, pharmacies: Sequence[OwnPharmacy]
 ) -> dict[str, str]:
     answers = {"DSP06" if mode is _NEW else f"{REPORTED}DSP06": "0"}
-    if mode is not _VOID and pharmacies:
+    if mode is _NEW and pharmacies:  # In a correction, a default would count as a change.
         answers |= await load_default_answers(context, pharmacies)
     if context.posted.get("_form") == _PREFILL_FORM:
         answers |= dict(context.posted.texts)
@@ -193,10 +195,11 @@ def _list_questions(mode: _Mode, pharmacies: Sequence[OwnPharmacy], answers: Map
     parts: list[Field | Group] = [
         Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Pharmacy or practice", options=options)
     ]
-    if mode is not _NEW:
-        parts.append(build_reported_key_group("Record as originally reported"))
-    if mode is not _VOID:
-        parts += build_fill_groups(answers, is_correction=mode is _CORRECT)
+    if mode is _NEW:
+        return [*parts, *build_fill_groups(answers)]
+    parts.append(build_reported_key_group("Record as originally reported"))
+    if mode is _CORRECT:
+        parts += build_correction_groups(answers)
     return parts
 
 
@@ -210,9 +213,11 @@ def _check_patient(form: Form) -> None:
         form.fail("Select “Outside the US” as the state, or remove the country.", _COUNTRY)
 
 
-def _default_to_reported_key(form: Form) -> None:
-    """Give each key field that a correction left empty the value that was reported."""
-    for name in INHERITED_KEY_FIELDS:
+def _check_correction(form: Form) -> None:
+    """Require a change, and give each key field that was left empty the value that was reported."""
+    if not any(value for name, value in form.values.items() if name.startswith(("PAT", "DSP", "PRE"))):
+        form.fail("Enter the information that you want to correct.")
+    for name in KEY_FIELDS:
         form.values[name] = form.values[name] or form.values[REPORTED + name]
 
 
@@ -230,12 +235,15 @@ async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> Subm
     if values.get(_PATIENT_STATE) == ABROAD:
         values[_PATIENT_STATE] = None
     dispenser = values.pop("dispenser")
+    correction = {"is_correction": True, "patient_change": values.get(PATIENT_CHANGE.name)} if mode is _CORRECT else {}
     reported = {name: values.pop(REPORTED + name) for name in KEY_FIELDS if REPORTED + name in values}
     records = build_records(reported, values)
     file = write_file(dispenser, records, number=context.new_id()[:16], made_at=context.shown_at)
     content = base64.b64encode(file).decode()
     # With ``is_from_form``, the file is dated when it is received, and is accepted or rejected as a whole.
-    answer = await form.send(DispensationFileUploaded, content=content, file_name=mode.file_name, is_from_form=True)
+    answer = await form.send(
+        DispensationFileUploaded, content=content, file_name=mode.file_name, is_from_form=True, **correction
+    )
     answer = answer or form.refusal
     if answer is None or answer.result is None:
         return None
@@ -254,14 +262,13 @@ def _has_taken_effect(report: SubmissionReport) -> bool:
 
 def _show_faults(form: Form, report: SubmissionReport, mode: _Mode) -> None:
     """Show each reason why nothing changed at its field."""
-    # A correction that changes the key is sent as two records: first a void, then the new fill.
-    has_void = mode is _VOID or sum(counts.total for counts in report.pharmacies) > 1
     for fault in report.faults:
         if fault.check == _VOID_NOT_FOUND:
             form.fail(format_form_error(fault))  # At no field, because any part of the key may be the wrong one.
         elif fault.severity != "warning" or fault.check == _NEWER_RECORD_EXISTS:
-            is_of_void = has_void and fault.line == FIRST_RECORD_LINE
-            prefix = REPORTED if is_of_void else ""
+            # The first record of a correction or void has the reported key.
+            is_reported = mode is not _NEW and fault.line == FIRST_RECORD_LINE and fault.field in KEY_FIELDS
+            prefix = REPORTED if is_reported else ""
             form.fail(format_form_error(fault), prefix + (fault.field or ""))
     if not form.errors:
         form.fail("No changes were saved. Please review your entries, or contact the program office.")
@@ -273,9 +280,8 @@ async def _render_confirmation(
     answers = _collect_inputs(context, form)
     reused_names = {"dispenser", *(field.name for field in PRESCRIBER.fields)}  # They prefill the next fill's form.
     animal_name = form.values.get(_ANIMAL_NAME)
-    first_name = form.values.get("PAT08", "")
-    last_name = form.values.get("PAT07", "")
-    patient_name = animal_name or f"{first_name} {last_name}".strip()
+    names = [form.values.get(name) or "" for name in ("PAT08", "PAT07")]  # A correction need not have them.
+    patient_name = animal_name or (" ".join(names) if all(names) else None)
     return context.render(
         "pharmacy/fill_done.html",
         mode.done,
@@ -284,8 +290,8 @@ async def _render_confirmation(
         patient=patient_name,
         drug=await _look_up_drug_name(context, ndc=form.values.get("DSP08")),
         warnings=list(dict.fromkeys(map(format_form_error, warnings))),
-        answers=answers,
-        next_answers={name: text for name, text in answers.items() if name in reused_names},
+        key={name: text for name, text in answers.items() if name.startswith(("dispenser", REPORTED))},
+        next_answers={name: text for name, text in answers.items() if name in reused_names and text},
         back=_BACK,
     )
 
@@ -302,7 +308,7 @@ async def _look_up_drug_name(context: RequestContext, ndc: str | None) -> str:
 def _collect_inputs(context: RequestContext, form: Form) -> dict[str, str]:
     """Return the posted inputs and the key values that a correction kept, for a button that prefills another form."""
     inputs = dict(context.posted.without_secrets("_token", "_form", "_id"))
-    for name in INHERITED_KEY_FIELDS:
+    for name in KEY_FIELDS:
         if value := form.values.get(name):
             inputs.update(form.fields[name].inputs(value))
     return _add_reported_key(inputs)

@@ -11,14 +11,12 @@ from dataclasses import replace
 from typing import Final
 
 from messages.asap.fields import ANIMAL
+from messages.form_file import KEY_FIELDS
 from workers.portal.fields import Choice, Date, Field, Group, Text
-from workers.portal.fill_file import KEY_FIELDS
 from workers.portal.us_states import US_STATES
 
 REPORTED: Final = "reported_"
 """Begins the name of each field that identifies the fill to correct or withdraw."""
-INHERITED_KEY_FIELDS: Final = ("DSP02", "DSP05", "DSP06", "DSP13")
-"""The fields that a correction takes from the reported fill if they are empty."""
 ABROAD: Final = "abroad"
 """The choice in the list of states for an address outside the US. It is not reported as a state."""
 
@@ -90,6 +88,25 @@ PRESCRIBER: Final = Group(
         is_short=True,
     ),
 )
+PATIENT_CHANGE: Final = Choice(
+    "patient_change",
+    "Reason for the change",
+    options={
+        "misspelled": "Same patient, but the record has a misspelling or other mistake",
+        "other_patient": "Different patient: the prescription was reported for the wrong one",
+    },
+    hints={
+        "misspelled": "Patient information that you leave blank stays the same.",
+        "other_patient": "The fill moves to the other patient’s history. Enter all of that patient’s information.",
+    },
+    is_optional=True,
+)
+_CORRECTION_HINTS: Final = {
+    "DSP02": "",
+    "DSP17": "To remove a pickup date, enter the date filled.",
+    "DSP13": "To remove a partial fill number, enter 0.",
+    "PRE02": "To change the prescriber, enter both the name and the DEA number.",
+}
 _RARE_PRESCRIPTION_FIELDS: Final = ("DSP17", "DSP13")
 _RARE_PRESCRIBER_FIELDS: Final = ("PRE01", "PRE04")
 _KEY_FIELDS: Final = [field for field in (*_PRESCRIPTION.fields, *_DRUG.fields) if field.name in KEY_FIELDS]
@@ -106,7 +123,7 @@ def build_reported_key_group(legend: str) -> Group:
     return Group(legend, *fields)
 
 
-def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple[Group, ...]:
+def build_fill_groups(typed: Mapping[str, str]) -> tuple[Group, ...]:
     """Return the questions about a fill. The answers so far decide the labels, and which questions are required.
 
     In the browser, ``static/fill.js`` follows these answers as they change.
@@ -116,14 +133,26 @@ def build_fill_groups(typed: Mapping[str, str], *, is_correction: bool) -> tuple
     state = typed.get("PAT15")
     return (
         _build_patient_group(is_animal=species == ANIMAL, is_abroad=state == ABROAD),
-        *_fold_fields(
-            _build_prescription_group(is_correction=is_correction),
-            _RARE_PRESCRIPTION_FIELDS,
-            "Add a later pickup date or a partial fill",
-        ),
+        *_fold_fields(_PRESCRIPTION, _RARE_PRESCRIPTION_FIELDS, "Add a later pickup date or a partial fill"),
         _DRUG,
         *_fold_fields(PRESCRIBER, _RARE_PRESCRIBER_FIELDS, "Add an NPI or a state license number"),
     )
+
+
+def build_correction_groups(typed: Mapping[str, str]) -> list[Group]:
+    """Return the same questions as optional ones. Only another patient must be entered completely."""
+    patient, *_ = build_fill_groups(typed)
+    if typed.get(PATIENT_CHANGE.name) != "other_patient":
+        patient = _make_optional(patient)
+    patient_change = Group("If you are changing the patient’s name or date of birth", PATIENT_CHANGE, is_folded=True)
+    return [patient, patient_change, *map(_make_optional, (_PRESCRIPTION, _DRUG, PRESCRIBER))]
+
+
+def _make_optional(group: Group) -> Group:
+    fields = [
+        replace(field, is_optional=True, hint=_CORRECTION_HINTS.get(field.name, field.hint)) for field in group.fields
+    ]
+    return Group(group.legend, *fields)
 
 
 def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
@@ -152,16 +181,6 @@ def _build_patient_group(*, is_animal: bool, is_abroad: bool) -> Group:
         Text("PAT16", "ZIP code", is_optional=is_abroad, is_short=True),
         Text("PAT22", "Country", hint="Required only for addresses outside the US.", is_optional=not is_abroad),
     )
-
-
-def _build_prescription_group(*, is_correction: bool) -> Group:
-    fields = []
-    for field in _PRESCRIPTION.fields:
-        if is_correction and field.name in INHERITED_KEY_FIELDS:
-            fields.append(replace(field, is_optional=True, hint="Leave blank to keep the original value."))
-        else:
-            fields.append(field)
-    return Group(_PRESCRIPTION.legend, *fields)
 
 
 def _fold_fields(group: Group, rare_names: Collection[str], legend: str) -> tuple[Group, Group]:

@@ -28,8 +28,8 @@ With the dispenser, they identify a record (rule 48).
 """
 FIRST_RECORD_LINE: Final = 5
 """The number of the first DSP segment, after TH, IS, PHA and PAT."""
-_NEW: Final = "00"
-_REVISE: Final = "01"
+NEW: Final = "00"
+REVISE: Final = "01"
 _SEND_TRANSACTION: Final = "01"
 _PRODUCTION_FILE: Final = "P"
 _SEPARATOR: Final = "*"
@@ -47,16 +47,21 @@ def build_records(reported: Values, fill: Values) -> list[Values]:
     void = {**reported, "DSP01": VOID}
     if not fill:
         return [void]
-    record = {**fill, "DSP01": _NEW, "DSP07": NDC, "DSP08": parse_typed_ndc(_format_value(fill["DSP08"]))}
+    record = {**fill, "DSP01": NEW, "DSP07": NDC, "DSP08": parse_typed_ndc(_format_value(fill["DSP08"]))}
     if not reported:
         return [record]
     if _normalize_key(reported) == _normalize_key(fill):
-        return [record | {"DSP01": _REVISE}]
+        return [record | {"DSP01": REVISE}]
     return [void, record]
 
 
-def write_file(dispenser: str, records: Sequence[Values], *, number: str, made_at: datetime) -> bytes:
-    """Return a file with the records of one dispenser. ``number`` is the file's transaction control number."""
+def write_file(
+    dispenser: str, records: Sequence[Values], ingredients: Sequence[Values] = (), *, number: str, made_at: datetime
+) -> bytes:
+    """Return a file with the records of one dispenser, and the ingredients of the last one if it is a compound.
+
+    ``number`` is the file's transaction control number.
+    """
     if npi_is_valid(dispenser):
         id_field = "PHA01"  # The National Provider Identifier (NPI).
     elif ncpdp_is_valid(dispenser):
@@ -66,6 +71,9 @@ def write_file(dispenser: str, records: Sequence[Values], *, number: str, made_a
     # PHA has no name, because it would replace the phone number and address from the pharmacy's own files.
     pharmacy_block = [_format_segment("PHA", {id_field: dispenser})]
     pharmacy_block += [_format_segment(name, record) for record in records for name in ("PAT", "DSP", "PRE")]
+    pharmacy_block += [_format_segment("CDI", ingredient) for ingredient in ingredients]
+    if any(name.startswith("AIR") for name in records[-1]):  # The additional information is optional.
+        pharmacy_block.append(_format_segment("AIR", records[-1]))
     made_on, made_time = f"{made_at.astimezone(UTC):%Y%m%d %H%M%SZ}".split()
     header_fields = (
         VERSION,  # The version of ASAP.
