@@ -2,10 +2,12 @@
 
 from __future__ import annotations
 
+import re
 from datetime import timedelta
 
 import pytest
 
+from handlers.secrets.held_messages import HeldMessages
 from messages.dispensation import DispensationFileSubmitted
 from tests.helpers.databases import change, rows
 from tests.portal.pharmacies import pharmacy
@@ -168,3 +170,12 @@ async def test_undoing_a_closure_brings_back_the_days_that_it_excused(portal):
     assert "is missing" not in browser.text
     await (await browser.follow("Undo closure")).press("Save changes")
     assert "data is missing from" in browser.text
+
+
+async def test_a_pharmacy_whose_days_are_postponed_is_not_shown_as_up_to_date(portal, monkeypatch):
+    own = await pharmacy(portal)
+    portal.clock.later(days=6)
+    monkeypatch.setattr(HeldMessages, "of_dispenser", lambda *_: [portal.clock()])
+    page = await (await portal.browser(await portal.person("Admin"))).open(f"/admin/pharmacies/{own.dea}")
+    assert ("Waiting for processing" in page.text, "Up to date" in page.text) == (True, False)
+    assert re.search(r"Data is missing for \w+ \d+, \d{4}.*, but it may be in a submission", page.text)
