@@ -619,9 +619,9 @@ class ImportFillsFinished(Message):
     """When the extract was created."""
     run: ShortLine
     """Identifies the run's files. Its counts replace those of an earlier run with the same value."""
-    rejected: Annotated[int, Field(ge=0, lt=2**31)]
+    rejected: Annotated[int, Field(ge=0, le=2**31 - 1)]
     """How many rows the run rejected."""
-    corrected: Annotated[int, Field(ge=0, lt=2**31)] = 0
+    corrected: Annotated[int, Field(ge=0, le=2**31 - 1)] = 0
     """How many of the run's rows an earlier run had rejected."""
 
 

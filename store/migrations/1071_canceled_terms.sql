@@ -1,2 +1,5 @@
 -- Rule 26: Terms that were canceled before their effective date never apply.
-ALTER TABLE terms ADD COLUMN canceled_at TEXT;
+CREATE TABLE terms_cancellations (
+    version TEXT PRIMARY KEY,
+    canceled_at TEXT NOT NULL
+);

@@ -10,14 +10,14 @@ VALUES (:version, :effective_on, :published_at, :published_by, :text)
 ON CONFLICT (version) DO NOTHING
 
 -- name: cancel
-UPDATE terms SET canceled_at = :canceled_at WHERE version = :version AND canceled_at IS NULL
+INSERT INTO terms_cancellations (version, canceled_at) VALUES (:version, :canceled_at) ON CONFLICT (version) DO NOTHING
 
 -- name: one
 SELECT version, effective_on FROM terms WHERE version = :version
 
 -- name: in_force
 -- The version that applies on a date.
-SELECT version, effective_on FROM terms WHERE effective_on <= :today AND canceled_at IS NULL
+SELECT version, effective_on FROM terms WHERE effective_on <= :today AND version NOT IN (SELECT version FROM terms_cancellations)
 ORDER BY effective_on DESC, published_at DESC, version DESC LIMIT 1
 
 -- name: accept

@@ -33,7 +33,7 @@ MADE_ANEW = frozenset(
 """Tables that are computed from others. They may be computed again."""
 LOADED = frozenset({"covered_drugs", "drugs", "other_products", "unmonitored_products"})
 """Tables that are loaded from files. Examples and reverted corrections leave them."""
-APPEND_ONLY = frozenset({"audit", "operator_acts", "origins", "terms", "terms_acceptances"})
+APPEND_ONLY = frozenset({"audit", "operator_acts", "origins", "terms", "terms_acceptances", "terms_cancellations"})
 """Tables whose rows never change. The rows of histories and versions never change, either."""
 
 _DELETES = re.compile(r"\bDELETE\s+FROM\s+(?:ONLY\s+)?\"?(\w+)", re.IGNORECASE)

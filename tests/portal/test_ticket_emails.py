@@ -4,6 +4,7 @@ import re
 
 import pytest
 
+from handlers.program.dates import is_business_day
 from messages.ticket import TicketAnswered, TicketOpened, TicketRecategorised, TicketReopened, TicketResolved
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN
@@ -75,7 +76,8 @@ async def test_the_daily_email_of_support_staff_asks_for_a_response(tmp_path):
     async with portal_in(tmp_path, support_staff=["support@example.org"]) as portal:
         staff = await portal.person(email="support@example.org")
         await open_ticket(portal, "low")
-        for _ in range(4):  # One of these is a business day.
+        portal.clock.later(days=1)
+        while not is_business_day(portal.today, portal.processor.programme.policy):
             portal.clock.later(days=1)
-            await portal.catch_up()
+        await portal.catch_up()
         assert await follow_email(portal, staff, "ticket.awaiting") == ["response"]

@@ -20,7 +20,7 @@ FIRST = date(2026, 1, 1)
 
 def medicine(schedule: str, drug_class: str, ingredient: str = "", strength: str = "") -> Drug:
     """A monitored drug."""
-    return Drug("", "", schedule, drug_class, "any_supply", True, Composition(ingredient, strength))
+    return Drug("", "", schedule, drug_class, "any_supply", True, Composition(ingredient, strength, "tablet"))
 
 
 OPIOID, BENZODIAZEPINE = (
