@@ -39,19 +39,12 @@ class SealingKey:
         self,
         secret: str,
         *,
-        sender: str | None = None,
-        kind: str | None = None,
+        sender: str,
+        kind: str,
         message_id: str,
-        sealed_at: datetime | None = None,
+        sealed_at: datetime,
     ) -> str:
-        """Seal a secret for one message of one broker user.
-
-        With ``message_id`` alone, the result has the old sealing. Workers accept it only from ``PMP_LEGACY_PUBLISHERS``.
-        """
-        if sender is None and kind is None and sealed_at is None:
-            return self.encrypt(f"{message_id}\0{secret}")
-        if sender is None or kind is None or sealed_at is None:
-            raise TypeError("seal() needs sender, kind and sealed_at together")
+        """Seal a secret for one message of one broker user."""
         contents = Contents(sender=sender, kind=kind, message_id=message_id, sealed_at=sealed_at, secret=secret)
         return self.encrypt(contents.model_dump_json())
 

@@ -106,11 +106,9 @@ def decrypt_secret(sealed: str, field: str, context: PrepareContext) -> Contents
     """Return a secret in clear text. It must never be stored. Refuse a secret that cannot be opened."""
     programme = context.programme
     envelope = context.envelope
-    # The legacy format has no timestamp. It is accepted in messages that an earlier release received, and from the broker
-    # users in ``PMP_LEGACY_PUBLISHERS``.
-    allows_legacy_format = context.is_from_before_upgrade or envelope.sender in programme.publishers.legacy
+    # The legacy format has no timestamp. It is accepted in messages that an earlier release received.
     # A legacy secret counts as sealed when it was received. With None, the vault rejects that format.
-    legacy_sealed_at = context.received_at if allows_legacy_format else None
+    legacy_sealed_at = context.received_at if context.is_from_before_upgrade else None
     try:
         return programme.vault.open(sealed, envelope, old_sealing_at=legacy_sealed_at)
     except SealBroken as error:  # Its text is the rest of a sentence, such as "was sealed for another message".

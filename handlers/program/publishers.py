@@ -45,7 +45,6 @@ class Publishers:
     Args:
         allowed: broker user → kinds, by name, or as ``registration.*``, or ``*``, which leaves out ``import.*``.
         speaks_for: broker user → groups. An empty list means nobody.
-        legacy: broker users who may still use the old format of encrypted secrets, and server-named reply queues.
 
     Raises:
         Misconfigured: a pattern names no kind, or the groups of a user are missing.
@@ -55,9 +54,7 @@ class Publishers:
         self,
         allowed: Mapping[str, Collection[str]],
         speaks_for: Mapping[str, Collection[str]] | None = None,
-        legacy: Collection[str] = (),
     ) -> None:
-        self.legacy = frozenset(legacy)
         _validate_patterns(allowed)
         self._allowed = MappingProxyType(dict(allowed))
         self._speaks_for = MappingProxyType({user: frozenset(groups) for user, groups in (speaks_for or {}).items()})

@@ -176,8 +176,7 @@ def _parse_legacy_box(text: str, envelope: Envelope, sealed_at: datetime | None)
     if sealed_at is None:
         raise SealBroken(
             "uses the legacy sealing format and does not contain a JSON object. "
-            "Seal it as described in `pmp keys public --help`, "
-            "or ask the operator to add this broker user to PMP_LEGACY_PUBLISHERS"
+            "Seal it as described in `pmp keys public --help`"
         )
     message_id, _, secret = text.partition("\0")
     if message_id != envelope.message_id:

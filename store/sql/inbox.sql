@@ -61,4 +61,4 @@ DELETE FROM attempts WHERE sender = :sender AND message_id = :message_id
 SELECT state, count(*) AS number, min(received_at) AS oldest_at FROM inbox GROUP BY state ORDER BY state
 
 -- name: last_before_upgrade
-SELECT last_seq FROM earlier_messages
+SELECT last_seq FROM earlier_messages ORDER BY last_seq DESC LIMIT 1

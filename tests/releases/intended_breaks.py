@@ -7,6 +7,8 @@ so ``command pmp pause`` covers the command with all its flags. Names that datab
 import re
 
 INTENDED_BREAKS = (
+    "setting PMP_LEGACY_PUBLISHERS",
+    "python workers.client.SealingKey.seal needs",
     "python handlers.secrets.SealingKey",
     "python handlers.history.sealing",
     "command pmp patients told-apart",

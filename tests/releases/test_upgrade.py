@@ -37,9 +37,7 @@ CHANGED_NOTICES = {
 
 @pytest.mark.parametrize("name", STORES)
 async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_url, amqp_url, tmp_path):
-    # The story has an old sealing and a queue that RabbitMQ named. A message received since 0.2.0 needs the setting for these.
-    legacy = [] if name in ("format1", "format2") else ["portal", "clerk"]
-    async with upgraded(name, empty_store_url, tmp_path, legacy_publishers=legacy) as site:
+    async with upgraded(name, empty_store_url, tmp_path) as site:
         await _assert_intact(site)
         await _events_and_answers_leave(site, amqp_url)
         await _mails_leave(site)
@@ -89,9 +87,7 @@ async def _events_and_answers_leave(site, amqp_url):
         names = [f"{user}.answers" for user in ("portal", "gateway", "clerk")]
         queues = [events, *[await channel.declare_queue(name, exclusive=True) for name in names]]
         await site.rows(f"UPDATE outbox SET destination = '{events.name}' WHERE destination = 'amq.gen-kept'")
-        publisher = OutboxPublisher(
-            site.store, amqp_url, site.clock, leased_by="test", lease_seconds=60, legacy=site.settings.legacy_publishers
-        )
+        publisher = OutboxPublisher(site.store, amqp_url, site.clock, leased_by="test", lease_seconds=60)
         try:
             while await publisher.run_once():
                 pass

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections.abc import Collection
 from urllib.parse import unquote, urlsplit
 
 import aio_pika
@@ -23,13 +22,9 @@ _PUBLISH_SECONDS = 5.0
 
 
 class PrivateAnswers:
-    """Sends replies over its own connection, which it opens on demand. A lost reply is not sent again.
+    """Sends replies over its own connection, which it opens on demand. A lost reply is not sent again."""
 
-    ``legacy`` lists the broker users whose replies may go to a server-named queue.
-    """
-
-    def __init__(self, amqp_url: str, *, legacy: Collection[str] = ()) -> None:
-        self._legacy = legacy
+    def __init__(self, amqp_url: str) -> None:
         self._user = unquote(urlsplit(amqp_url).username or "guest")
         self._channel = PublishingChannel(amqp_url, name="pmp private answers", confirms=False)
         self._failure_log = FailureLog()
@@ -41,9 +36,8 @@ class PrivateAnswers:
             BrokerAway: RabbitMQ does not answer.
             PermissionError: ``reply_to`` names the queue of another user.
         """
-        is_legacy = envelope.sender in self._legacy
         # The check returns the reason why the sender may not use this queue, or None.
-        if refusal := check_reply_queue(envelope.reply_to, envelope.sender, is_legacy=is_legacy):
+        if refusal := check_reply_queue(envelope.reply_to, envelope.sender):
             if self._failure_log.admit("not_published", envelope.sender):
                 log.warning(
                     "not_published",
