@@ -70,7 +70,7 @@ async def _plan_suffixes_step(tx: Transaction, after_no: int, limit: int) -> _Wr
 
 async def _plan_treatments_step(tx: Transaction, position: FlaggingPosition, limit: int) -> _Write:
     """Second, queue the patients who have treatments. All of such a patient's records may have been voided."""
-    keys = await treatments.load_next_patients(tx, month=None, after=position.after, limit=limit)
+    keys = await treatments.load_next_patients(tx, after=position.after, limit=limit)
     if not keys:
         return await _plan_records_step(tx, FlaggingPosition("records"), limit)
     return partial(_queue_and_advance, keys=keys, end=FlaggingPosition("treatments", after=keys[-1]))

@@ -81,8 +81,6 @@ class FailedFile:
     """The day on which the file first failed."""
     checks: str
     """The ids of the checks that failed it, separated by spaces."""
-    file_digest: str
-    """Unused. It keeps the released constructor working."""
     awaited_records: frozenset[AwaitedRecord]
     """What is still missing."""
     seq: int = 0
@@ -103,7 +101,6 @@ async def insert(
     number: str,
     checks: str,
     reported_on: date,
-    file_digest: str = "",
     awaited_records: Collection[AwaitedRecord],
     special_changes: Mapping[AwaitedRecord, AwaitedChange] = MappingProxyType({}),
 ) -> None:
@@ -118,7 +115,7 @@ async def insert(
         number=number,
         checks=checks,
         reported_on=reported_on.isoformat(),
-        file_digest=file_digest,
+        file_digest="",
         awaited_records=json.dumps(sorted(awaited_records)),
         special_changes=json.dumps(sorted(special_changes.items())),
     )

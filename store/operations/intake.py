@@ -1,8 +1,4 @@
-"""Name the health checks of message intake in the table of failures.
-
-These functions are part of the released API. ``handlers.operations.alert_keys.AlertKey`` builds and parses the same text
-as a value, so prefer it.
-"""
+"""Name the health checks of message intake in the table of failures."""
 
 from __future__ import annotations
 

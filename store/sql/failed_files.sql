@@ -5,7 +5,7 @@ VALUES (:seq, :sender, :number, '', '', :checks, :reported_on, 'failed_file', :f
 
 -- name: open sqlite
 -- The open errors of failed files that name these pharmacies, and of these senders' files that name no known pharmacy.
-SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
+SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.awaited_records, e.checks,
     e.special_changes, s.contact, s.transaction_control
 FROM open_errors AS e CROSS JOIN submissions AS s
 WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'
@@ -13,7 +13,7 @@ WHERE s.seq = e.seq AND e.corrected_at IS NULL AND e.prescription_number = '' AN
     AND (e.dispenser <> '' OR e.sender IN (SELECT value FROM json_each(:senders)))
 
 -- name: open postgres
-SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.file_digest, e.awaited_records, e.checks,
+SELECT e.no, e.seq, e.sender, e.dispenser AS number, e.reported_on, e.awaited_records, e.checks,
     e.special_changes, s.contact, s.transaction_control
 FROM open_errors AS e JOIN submissions AS s ON s.seq = e.seq
 WHERE e.corrected_at IS NULL AND e.prescription_number = '' AND e.problem = 'failed_file'

@@ -90,12 +90,6 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, ot
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :most
 
--- name: between
-SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
-    case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
-    decision_reason, take_back_reason, taken_back_at
-FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at ORDER BY no
-
 -- name: uncollected
 -- Approved requests whose last day has passed, page by page. SQLite uses the index only if its condition is repeated.
 SELECT no FROM history_requests

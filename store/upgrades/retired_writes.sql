@@ -146,3 +146,31 @@ VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, 
 
 -- name: proposals.pass_to
 UPDATE projections SET passed_seq = :upto WHERE name = 'proposals'
+
+-- name: bounces.acquit
+UPDATE bounced_addresses SET state = 'restored'
+WHERE state = 'bounced' AND status = :status AND bounced_at > :since AND bounced_at < :until
+    AND NOT EXISTS (
+        SELECT 1 FROM bounce_history h
+        WHERE h.address_key = bounced_addresses.address_key AND h.acted_at = bounced_addresses.bounced_at AND h.act = 'repeated'
+    )
+
+-- name: bounces.retry_emails
+UPDATE outbox SET state = 'due', due_at = :now, settled_at = NULL, reply = 'retried: many recipients were rejected in the same way'
+WHERE EXISTS (SELECT 1 FROM bounce_history WHERE act = 'site' AND acted_at > :since)
+    AND {is_undeliverable} AND settled_at > :since AND attempts <= 1
+    AND NOT EXISTS (SELECT 1 FROM bounced_addresses a WHERE a.address_key = lower(outbox.destination) AND a.state = 'bounced')
+    AND EXISTS (
+        SELECT 1 FROM bounce_history b
+        WHERE b.address_key = lower(outbox.destination) AND b.acted_at > :since AND b.act IN ('permanent', 'transient')
+            AND b.status IN (SELECT status FROM bounce_history WHERE act = 'site' AND acted_at > :since)
+    )
+
+-- name: treatments.drop_month
+DELETE FROM patient_records WHERE month = :month
+
+-- name: treatments.drop_unfounded
+DELETE FROM missed_reviews
+WHERE written_on = :written_on AND NOT EXISTS (
+    SELECT 1 FROM treatments AS t WHERE t.patient_id = missed_reviews.patient_id
+    AND t.prescriber = missed_reviews.prescriber AND t.missed LIKE '%' || missed_reviews.written_on || '%')

@@ -12,7 +12,6 @@ from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from pathlib import Path
 
 from messages.import_ import (
     WITHDRAWALS_MAX,
@@ -48,13 +47,11 @@ class Snapshot:
     """What an operator says about the files of one run.
 
     Args:
-        files: unused. It keeps the released constructor working.
         extracted_at: when they were made.
         period: the days for which the extract is complete.
         confirmed: how many fills the operator expects to be withdrawn.
     """
 
-    files: Sequence[Path]
     extracted_at: datetime | None
     period: FillPeriod | None
     confirmed: int | None

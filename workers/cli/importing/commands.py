@@ -187,7 +187,7 @@ async def fills(
     settings = load_site_settings()
     extract_time = None if extracted_at is None else _parse_time_option(extracted_at, "--extracted-at", settings)
     # After the last row, the snapshot finds the fills of older extracts that this one lacks.
-    snapshot = Snapshot(files, extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
+    snapshot = Snapshot(extract_time, period=parse_period(complete_for), confirmed=confirm_withdrawal)
     column_map = load_column_map(options.columns, FILLS)
     # A dry run gets no replies from the workers, so the reader itself rejects the invalid rows (``checks_rows``).
     reader = FillReader(
