@@ -6,6 +6,7 @@ import gzip
 import hashlib
 import json
 import re
+import tracemalloc
 import zlib
 from dataclasses import replace
 from pathlib import Path
@@ -18,6 +19,7 @@ from messages.codec import Limits, decode, encode, unpacked_size
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import ASAP, Envelope
 from messages.errors import Invalid, Malformed, Permanent, UnknownKind
+from messages.files.archives import ArchiveLimits, unpack_single_file
 from messages.message import kinds
 from messages.registration import RegistrationWithdrawn
 from tests.helpers.memory import grows_at_most
@@ -139,16 +141,29 @@ def test_an_archive_counts_as_large_wherever_the_first_member_ends(start):
     assert unpacked_size(body, "gzip") == Limits().file_unpacked_bytes_max
 
 
+@pytest.mark.parametrize(
+    "unpack",
+    [
+        lambda bomb: decode(_envelope(bomb, content_encoding="gzip"), replace(LIMITS, json_bytes_max=100_000)),
+        lambda bomb: decode(_file(bomb, content_encoding="gzip"), Limits(file_unpacked_bytes_max=100_000)),
+        lambda bomb: unpack_single_file(bomb, ArchiveLimits(100_000)),
+    ],
+    ids=["json", "encoded file", "gzip file"],
+)
+def test_unpacking_stops_at_the_limit(unpack):
+    bomb = gzip.compress(b" " * 30_000_000)
+    tracemalloc.start()
+    try:
+        with pytest.raises(Malformed, match="100,?000"):
+            unpack(bomb)
+        assert tracemalloc.get_traced_memory()[1] < 5_000_000
+    finally:
+        tracemalloc.stop()
+
+
 def test_the_limit_counts_all_members_together():
     with pytest.raises(Malformed) as caught:
         decode(_file(gzip.compress(b"x" * 3001) * 3, content_encoding="gzip"), LIMITS)
-    assert caught.value.code == "body_too_large"
-
-
-def test_unpacking_stops_at_the_limit() -> None:
-    bomb = gzip.compress(b" " * 5_000_000)
-    with pytest.raises(Malformed) as caught:
-        decode(_envelope(bomb, content_encoding="gzip"), replace(LIMITS, json_bytes_max=100_000))
     assert caught.value.code == "body_too_large"
 
 

@@ -10,6 +10,7 @@ import zipfile
 from importlib import resources
 
 import pytest
+from openpyxl.xml.constants import SHEET_MAIN_NS
 
 from handlers.drugs.table import DrugFiles
 from messages.errors import Malformed, Permanent
@@ -35,7 +36,38 @@ def left_out_of(content, layout=PEOPLE):
         return found.left_out
 
 
+def with_shared_texts(texts, rows=""):
+    parts = parts_in(with_row(rows))
+    kind = "application/vnd.openxmlformats-officedocument.spreadsheetml.sharedStrings+xml"
+    entry = f'<Override PartName="/xl/texts.xml" ContentType="{kind}"/>'
+    parts["[Content_Types].xml"] = parts["[Content_Types].xml"].replace(b"<Override", f"{entry}<Override".encode(), 1)
+    items = "".join(f"<si><t>{text}</t></si>" for text in texts)
+    return zipped(parts | {"xl/texts.xml": f'<sst xmlns="{SHEET_MAIN_NS}">{items}</sst>'})
+
+
+def with_part(name, old, new):
+    parts = parts_in(workbook([HEADER]))
+    assert old in parts[name]
+    return zipped(parts | {name: parts[name].replace(old, new + old, 1)})
+
+
+HELD = "2,000,000 bytes of texts and formats"
+LONG, USE = "x" * 600_000, '<c t="s"><v>0</v></c>'
 PAST_A_LIMIT = {
+    "a wide row": (HELD, lambda: with_row(f"<row>{'<c/>' * 20_000}</row>")),
+    "a long cell": (HELD, lambda: with_row(f'<row><c t="inlineStr"><is><t>{LONG * 4}</t></is></c></row>')),
+    "many rows": (HELD, lambda: with_row('<row ht="9"/>' * 20_000)),
+    "long shared texts": (HELD, lambda: with_shared_texts([LONG] * 4)),
+    "many shared texts": (HELD, lambda: with_shared_texts(range(30_000))),
+    "many styles": (HELD, lambda: with_part("xl/styles.xml", b"</cellXfs>", b"<xf/>" * 4000)),
+    "two workbooks": (
+        "1,000,000 bytes",
+        lambda: zipped({f"{name}.xlsx": with_shared_texts([LONG] * 2) for name in "ab"}),
+    ),
+    "a text shared in a row": ("characters in a row", lambda: with_shared_texts([LONG], f"<row>{USE * 2}</row>")),
+    "a text shared by rows": ("characters in a sheet", lambda: with_shared_texts([LONG], f"<row>{USE}</row>" * 1000)),
+    "entities": ("corrupted", lambda: with_part(SHEET, b"<worksheet", b"<!DOCTYPE worksheet>")),
+    "rows out of order": ("corrupted", lambda: with_row('<row r="3"/><row r="2"/>')),
     "gaps": ("100,000 cells in a sheet", lambda: with_row('<row><c r="XFD2"/></row>' * 7)),
     "a far row": ("1,048,576 rows", lambda: with_row('<row r="2000000000"/>')),
     "a missing sheet": (
@@ -48,9 +80,17 @@ PAST_A_LIMIT = {
 @pytest.mark.parametrize("case", PAST_A_LIMIT)
 def test_a_workbook_is_refused_before_its_first_row(case, monkeypatch):
     monkeypatch.setattr(workbooks, "CELLS_MAX", 100_000)
+    monkeypatch.setattr(workbooks, "HELD_BYTES_MAX", 2_000_000)
     cause, make = PAST_A_LIMIT[case]
     with pytest.raises(Malformed, match=cause):
         left_out_of(make())
+
+
+def test_cells_that_were_read_and_files_that_are_never_read_need_no_memory(monkeypatch):
+    monkeypatch.setattr(workbooks, "HELD_BYTES_MAX", 500_000)
+    row = f'<row>{USE}<c t="inlineStr"><is><t>{"x" * 400}</t></is></c></row>'
+    parts = parts_in(with_shared_texts(range(1000), row * 1000)) | {"xl/media/logo.png": bytes(400_000)}
+    assert len(rows_of(zipped(parts))) == 1000
 
 
 def test_a_text_is_its_runs_without_pronunciation_or_a_stale_value():
