@@ -154,7 +154,7 @@ def test_unpacking_stops_at_the_limit(unpack):
     bomb = gzip.compress(b" " * 30_000_000)
     tracemalloc.start()
     try:
-        with pytest.raises(Malformed, match="100,?000"):
+        with pytest.raises(Malformed, match=r"100,?000"):
             unpack(bomb)
         assert tracemalloc.get_traced_memory()[1] < 5_000_000
     finally:
