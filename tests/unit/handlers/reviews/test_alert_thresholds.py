@@ -18,9 +18,9 @@ from tests.helpers.alerts import find_emailed_alerts
 FIRST = date(2026, 1, 1)
 
 
-def medicine(schedule: str, drug_class: str, ingredient: str = "", strength: str = "") -> Drug:
+def medicine(schedule: str, drug_class: str, ingredient: str = "", strength: str = "", form: str = "tablet") -> Drug:
     """A monitored drug."""
-    return Drug("", "", schedule, drug_class, "any_supply", True, Composition(ingredient, strength, "tablet"))
+    return Drug("", "", schedule, drug_class, "any_supply", True, Composition(ingredient, strength, form))
 
 
 OPIOID, BENZODIAZEPINE = (
@@ -134,10 +134,10 @@ def test_rule_29_factors_follow_the_guideline() -> None:
     assert load_mme_factors() == {name: Decimal(factor) for name, factor in table.items()} | {
         "fentanyl_patch": days_on * Decimal("2.4")
     }
-    patch = medicine("II", "opioid", "fentanyl", "25 mcg/h")
+    patch = medicine("II", "opioid", "fentanyl", "25 mcg/h", "patch")
     assert daily_mme(supply(0, patch, quantity="10")) == Decimal(60)
     assert daily_mme(supply(0, medicine("III", "opioid", "buprenorphine/naloxone", "8/2 mg"))) == 0
-    for drug in (medicine("II", "opioid"), medicine("II", "opioid", "meperidine", "50 mg"), BENZODIAZEPINE):
+    for drug in (medicine("II", "opioid"), medicine("II", "opioid", "meperidine", "50 mg", form=""), BENZODIAZEPINE):
         assert daily_mme(supply(0, drug)) is None
 
 
