@@ -125,7 +125,7 @@ class AccountLoginAttempted(FromAddress):
     after_failover = "momentary"
     refusals = codes(
         "code_not_readable", "code_required", "code_unusable", "code_wrong", "expired", "factor_required", "locked",
-        "not_active", "password_not_readable", "session_in_use", "session_over", "wrong",
+        "not_active", "password_not_readable", "registration_closed", "session_in_use", "session_over", "wrong",
     )  # fmt: skip
     events = publishes("account.locked")
     returns = LoginResult

@@ -1,8 +1,8 @@
 """Handle logins, and the MFA codes that complete them (rules 34–37, 122).
 
-A login is accepted, or refused as ``wrong``, ``locked``, ``expired`` or ``not_active``. Only someone who knows the
-password gets the last two replies or is asked for MFA. Unknown email addresses are counted and locked like
-known ones, so that a reply does not reveal who has an account.
+A login is accepted, or refused as ``wrong``, ``locked``, ``expired``, ``not_active`` or ``registration_closed``. Only
+someone who knows the password gets the last three replies or is asked for MFA. Unknown email addresses are counted and locked
+like known ones, so that a reply does not reveal who has an account.
 
 The "owner" of an address is an account, or the registration of an applicant who has no account yet. Hashing is slow, so
 the password is compared before the transaction, and the handler finds the result in ``context.prepared``.
@@ -45,6 +45,11 @@ from store.contract import Conflict, Transaction
 from store.registration.registrations import Registration
 
 _WRONG_LOGIN = Refuse("wrong", "The email address or password is incorrect.")
+_WHY_CLOSED = {
+    "rejected": "it was not approved. Please see the email we sent you for the reason",
+    "withdrawn": "it was withdrawn. You can register again",
+    "expired": "it expired before it was completed. You can register again",
+}
 _CODE_REQUIRED = Refuse(
     "code_required",
     "This account uses multi-factor authentication (MFA), so a verification code is required (rule 122).",
@@ -71,9 +76,10 @@ async def _find_owner(tx: Transaction, message: AccountLoginAttempted) -> Accoun
     if message.session is None:
         return account
     applicant = await applicants.find_by_address(tx, message.address)
-    # The owner of a closed account is told that it is closed.
-    closed = await accounts.get(tx, await addresses.find_last_closed_id(tx, message.address))
-    return account or applicant or closed
+    # The owner of a closed registration or account is told that it is closed.
+    closed_registration = await applicants.find_closed(tx, message.address)
+    closed_account = await accounts.get(tx, await addresses.find_last_closed_id(tx, message.address))
+    return account or applicant or closed_registration or closed_account
 
 
 async def read_login_state(tx: Transaction, message: AccountLoginAttempted) -> PasswordState:
@@ -157,6 +163,9 @@ async def _log_in_applicant(
 ) -> Done:
     message = context.message
     assert message.session is not None, "applicants are found only for a message with a session"
+    if applicant.is_closed:
+        text = f"Your registration is closed because {_WHY_CLOSED[applicant.state]}."
+        raise Refuse("registration_closed", text, is_kept=True)
     await logins.clear(context.tx, message.address)
     session = await start_session(
         context, message.session, holder="applicant", holder_id=applicant.registration_id, address=applicant.email
@@ -165,15 +174,20 @@ async def _log_in_applicant(
 
 
 def _has_proven_address(owner: Account | Registration) -> bool:
-    """Return whether the address is known to be the owner's. A closed account's, or an unverified one, may be a stranger's."""
-    return owner.is_open if isinstance(owner, Account) else owner.verified_at is not None
+    """Return whether the address is known to be the owner's. A closed owner's, or an unverified one, may be a stranger's."""
+    if isinstance(owner, Account):
+        return owner.is_open
+    return owner.verified_at is not None and not owner.is_closed
 
 
 async def _lock_owner(tx: Transaction, owner: Account | Registration | None) -> Account | Registration | None:
     """Read the owner again with a row lock, so that a new password or a suspension cannot miss a session that is starting."""
-    if isinstance(owner, Registration):
+    if not isinstance(owner, Registration):
+        return await _lock_account(tx, owner)
+    if not owner.is_closed:
         return await applicants.get_for_update(tx, owner.registration_id)
-    return await _lock_account(tx, owner)
+    await _lock_account(tx, None)  # A closed registration needs no lock, but must take as long as an unknown address.
+    return owner
 
 
 async def _lock_account(tx: Transaction, found: Account | None) -> Account | None:

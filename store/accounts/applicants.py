@@ -1,4 +1,4 @@
-"""Find pending registrations for sign-in, and change their passwords (rules 34 and 36).
+"""Find registrations for sign-in, and change their passwords (rules 34 and 36).
 
 An applicant is someone whose registration has not been decided yet. Applicants have no account, but can sign in to
 follow their registration.
@@ -17,6 +17,14 @@ async def find_by_address(tx: Transaction, email: str) -> Registration | None:
     """Return the pending registration with this address, or None."""
     row = await tx.row("applicants.by_address", email_key=normalize_address(email))
     return None if row is None else await registrations.get(tx, row["registration_id"])
+
+
+async def find_closed(tx: Transaction, email: str) -> Registration | None:
+    """Return the last registration with this address, if it has ended without an account."""
+    row = await tx.row("applicants.last_by_address", email_key=normalize_address(email))
+    # The second query also runs for an unknown address, so that the timing does not reveal who has registered (rule 36).
+    registration = await registrations.get(tx, row["registration_id"] if row else "")
+    return registration if registration is not None and registration.is_closed else None
 
 
 async def get_for_update(tx: Transaction, registration_id: str) -> Registration | None:

@@ -46,6 +46,11 @@ class Registration:
     """Whether the applicant must not learn of other accounts until the address is verified (rule 127)."""
 
     @property
+    def is_closed(self) -> bool:
+        """Whether the registration has ended without an account. That is final."""
+        return self.state in ("rejected", "withdrawn", "expired")
+
+    @property
     def is_unproven(self) -> bool:
         """Whether the address is still unverified, so the applicant must learn nothing about other people (rule 127)."""
         return self.hides_accounts and self.verified_at is None

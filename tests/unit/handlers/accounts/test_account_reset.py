@@ -18,6 +18,8 @@ from messages.account import (
     AccountPasswordSet,
 )
 from messages.message import Message
+from messages.registration import RegistrationWithdrawn
+from messages.session import session_hash
 from store.engines.sqlite import SqliteTransaction
 from tests.helpers.account_life import ROBIN, account, fail, log_in, secret_link
 from tests.unit.handlers.bench import NOW, PASSWORD, HandlerBench
@@ -223,6 +225,18 @@ async def test_rule_36_known_and_unknown_addresses_cause_the_same_work(bench: Ha
     assert known == unknown
     assert all(statements for _, statements, _, _ in known)
     assert [compared for _, _, compared, _ in known[5:11]] == [1, 1, 1, 1, 0, 0], "a locked address costs no hash"
+
+
+async def test_rule_36_a_closed_registration_causes_the_same_work_as_an_unknown_address(bench, recorded):
+    await bench.register()
+    await bench.send(bench.email_verified())
+    await bench.send(RegistrationWithdrawn(registration_id="REG-1"))
+
+    def attempts(address):
+        fields = {"address": address, "session": session_hash("one")}
+        return [lambda: AccountLoginAttempted(password=bench.seal("Wrong-Horse"), **fields)] * 5
+
+    assert await _work_of(bench, recorded, attempts(ROBIN)) == await _work_of(bench, recorded, attempts(STRANGER))
 
 
 async def test_rule_38_the_store_does_not_contain_the_secret_of_a_link(bench: HandlerBench) -> None:
