@@ -40,6 +40,24 @@ async def test_a_developer_tries_a_message_in_the_browser(client: Client, site: 
         await answer.get_by_text(numbers[0]).wait_for()
 
 
+async def test_enter_after_the_password_sends_the_message(client: Client, site: SubprocessSite) -> None:
+    await site.start()
+    async with browser() as opened:
+        page = await opened.new_page()
+        await page.goto(f"{client.url}/kinds/dispensation.file_submitted")
+        answer = page.locator(".answer")
+        await page.press("button[name=check]", "Enter")
+        await answer.get_by_text("Validation found no errors. The message was not sent.").wait_for()
+        assert site.counted.states() == {}
+        await page.click("summary")
+        await page.fill("[name=user]", client.user)
+        for password, text in (("wrong", "login_refused"), (client.password, "were accepted")):
+            await page.fill("[name=password]", password)
+            await page.press("[name=password]", "Enter")
+            await answer.get_by_text(text).wait_for()
+        assert site.counted.states() == {"done": 1}
+
+
 async def test_a_message_over_http_has_the_same_answer_and_effect(client: Client, site: SubprocessSite) -> None:
     """The same key again returns the same answer and changes nothing. Another body under the key is refused."""
     await site.start()

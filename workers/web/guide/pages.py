@@ -9,6 +9,7 @@ import inspect
 from collections.abc import Callable, Sequence
 from functools import cache, partial
 from itertools import groupby
+from uuid import uuid4
 
 from pydantic_core import to_json
 from starlette.requests import Request
@@ -16,10 +17,11 @@ from starlette.responses import HTMLResponse, Response
 from starlette.routing import BaseRoute, Mount, Route
 from starlette.staticfiles import StaticFiles
 
+from messages.dispensation import DispensationFileSubmitted, DispensationRecordsSubmitted
 from messages.envelope import ASAP, JSON
 from messages.errors import Permanent, UnknownKind
 from messages.message import Message, has_encrypted_reply, kinds, sealed_fields
-from messages.problems import list_refusal_codes, problems
+from messages.problems import Problem, list_refusal_codes, problems
 from messages.samples import load_plain_sample
 from notifier.styles import PROGRAMME_NAME
 from workers.server_common.guard import HEADERS
@@ -73,6 +75,7 @@ async def _show_kind(render: _Render, request: Request) -> Response:
         refusals=describe_errors(model),  # The problems with which this kind can be rejected.
         fields=describe_fields(model) if model.content_type == JSON else (),
         address=request.base_url,
+        message_id=uuid4(),
     )
 
 
@@ -85,8 +88,16 @@ async def _show_problem(render: _Render, request: Request) -> Response:
     problem = problems().get(request.path_params["code"])
     if problem is None:
         raise Permanent("There is no error code with this name.", code="unknown_address")
-    affected_kinds = [kind for kind in kinds() if problem in list_refusal_codes(kind)]
-    return render("problem.html", problem=problem, seen_in=affected_kinds)
+    return render("problem.html", problem=problem, seen_in=[kind for kind in kinds() if _can_return(kind, problem)])
+
+
+def _can_return(kind: str, problem: Problem) -> bool:
+    """Return whether a reply can have this code, either as its own or in the ``faults`` of a file status report."""
+    if problem.topic == "check" and kind == DispensationFileSubmitted.kind:
+        return True
+    if problem.topic == "check" and kind == DispensationRecordsSubmitted.kind:
+        return problem.code.startswith("R")  # The other checks concern the structure of a file.
+    return problem in list_refusal_codes(kind)
 
 
 async def _serve_specification(name: str, _: Request) -> Response:

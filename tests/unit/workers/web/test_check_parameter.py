@@ -55,4 +55,5 @@ async def test_json_records_get_the_checks_of_a_file(days_ago, is_valid):
     listed = (await post("check", kind, read_sample(kind) | {"records": [record]})).json()
     assert (single.status_code, "R04" in single.text) == (200 if is_valid else 422, not is_valid)
     assert (listed["status"], "R04" in json.dumps(listed)) == ("accepted" if is_valid else "refused", not is_valid)
-    assert (listed["kind"], bool(listed["text"])) == (kind, True)
+    assert (listed["kind"], "accepted" in listed["text"]) == (kind, False)
+    assert all("The message was not sent." in reply["text"] for reply in (single.json(), listed))

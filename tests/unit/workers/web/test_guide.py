@@ -50,6 +50,12 @@ async def test_the_page_of_a_code_names_a_kind_that_has_it(browser, code):
     assert (page.status, 'href="/kinds/' in page.text) == (200, True)
 
 
+@pytest.mark.parametrize(("code", "kinds"), [("R14", ["file", "records"]), ("F11", ["file"]), ("ticket_exists", [])])
+async def test_the_page_of_a_check_names_the_submissions_that_report_it(browser, code, kinds):
+    page = (await browser.get(f"/problems/{code}")).text
+    assert [kind for kind in ("file", "records") if f"/kinds/dispensation.{kind}_submitted" in page] == kinds
+
+
 @pytest.mark.long
 async def test_programs_can_read_the_descriptions(browser: Browser) -> None:
     assert "/messages/ticket.opened" in json.loads((await browser.get("/openapi.json")).text)["paths"]

@@ -1,13 +1,14 @@
 // Check a message, or send it with the user's own login.
-const form = document.querySelector(".try")
-const shown = form.querySelector(".answer")
+const panel = document.querySelector(".try")
+const shown = panel.querySelector(".answer")
 let sent = {}
 
-form.addEventListener("submit", async event => {
+panel.addEventListener("submit", async event => {
   event.preventDefault()
-  const { body, user, password } = form.elements
-  const isCheck = event.submitter.name === "check"
-  const headers = { "Content-Type": form.dataset.type }
+  const { body } = document.forms.check.elements
+  const { user, password } = document.forms.send.elements
+  const isCheck = event.target === document.forms.check
+  const headers = { "Content-Type": panel.dataset.type }
   if (!isCheck) {
     // The same text again is the same message.
     if (sent.body !== body.value) sent = { body: body.value, key: crypto.randomUUID() }
@@ -16,10 +17,13 @@ form.addEventListener("submit", async event => {
   }
   let text, isGood = false
   try {
-    const answer = await fetch(`/messages/${form.dataset.kind}${isCheck ? "?check" : ""}`, { method: "POST", headers, body: body.value })
+    // Unless credentials are omitted, a 401 opens the browser's own login prompt.
+    const request = { method: "POST", headers, body: body.value, credentials: "omit" }
+    const answer = await fetch(`/messages/${panel.dataset.kind}${isCheck ? "?check" : ""}`, request)
+    const poll = answer.status === 202 ? `Location: ${answer.headers.get("Location")}\n` : ""
     const found = await answer.json()
-    text = `${answer.status} ${answer.statusText}\n${JSON.stringify(found, null, 2)}`
-    isGood = answer.ok && ["accepted", "waiting"].includes(found.status)
+    text = `${answer.status} ${answer.statusText}\n${poll}${JSON.stringify(found, null, 2)}`
+    isGood = found.status === "accepted"
   } catch {
     text = "The system is not responding. Please try again."
   }
