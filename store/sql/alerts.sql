@@ -74,9 +74,12 @@ FROM ended_alerts WHERE patient_id = :patient_id
 DELETE FROM ended_alerts WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND prescriber = :prescriber
 
 -- name: noticed
--- Rule 29: How many clinical alerts were found for each prescriber on each day, page by page.
-SELECT prescriber, noticed_on, count(*) AS alerts, CAST(sum(is_doubtful) AS bigint) AS doubtful,
-    CAST(sum(has_doubted_fill) AS bigint) AS with_doubted_fill, CAST(sum(is_unsent) AS bigint) AS unsent
+-- Rule 29: How many unread clinical alerts were found for each prescriber on each day, page by page. A day whose alerts have
+-- all been read still has a row, because the newest day decides the email's deduplication key.
+SELECT prescriber, noticed_on, count(*) FILTER (WHERE viewed_on < noticed_on) AS alerts,
+    count(*) FILTER (WHERE viewed_on < noticed_on AND is_doubtful = 1) AS doubtful,
+    count(*) FILTER (WHERE viewed_on < noticed_on AND has_doubted_fill = 1) AS with_doubted_fill,
+    CAST(sum(is_unsent) AS bigint) AS unsent
 FROM clinical_alerts
 WHERE noticed_on >= :from_on AND noticed_on < :today AND (raised_on >= :raised_from OR continued_on >= :raised_from) AND is_quiet = 0
     AND (prescriber > :after_prescriber OR (prescriber = :after_prescriber AND noticed_on > :after_on))
