@@ -86,7 +86,7 @@ async def test_the_first_administrator_of_a_new_site_passes_both_gates(tmp_path)
         click = browser.filled("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
         codes = codes_of(await browser.send(click))
         assert (len(set(codes)), codes_of(await browser.send(click))) == (10, codes)
-        await browser.follow("I have saved my codes")
+        await browser.press("I have saved my codes")
         assert "check the box" in (await browser.press("Accept")).errors[0]
         assert (await browser.press("Accept", {"I have read": True})).path == "/account/password"
 
@@ -103,7 +103,7 @@ async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_passw
     await browser.press("Verify and finish", {"Verification code": generate_code(seed, portal.clock())})
     assert (await browser.send(stale | {"url": "/account/factor?new"})).title == "Multi-factor authentication (MFA)"
     new = key_of(await browser.follow("Reset authenticator app"))
-    assert new != seed
+    assert seed != new == key_of(await browser.open("/account/factor?new"))
     await browser.press(
         "Verify and finish", {"Verification code": generate_code(new, portal.clock()), "Current password": NEW}
     )
@@ -113,6 +113,7 @@ async def test_the_key_in_use_is_never_shown_again_and_a_new_one_needs_the_passw
 
     half = await signed_in(portal, doctor)
     late = half.filled("Sign in", {"Verification code": codes_of(browser)[0]})
+    assert key_of(await browser.open("/account/factor?new")) not in (seed, new)
     assert (await half.open("/account/password")).path == "/sign-in"
     portal.clock.later(minutes=11)
     assert "Please sign in again" in (await half.send(late)).text

@@ -36,6 +36,7 @@ from workers.portal.cookies import (
     NEXT_PAGE_COOKIE,
     NOTICE_COOKIE,
     PASSWORD_WARNING,
+    PHONE_WARNING,
     SESSION_COOKIE,
     BrowserSecret,
     cookie_name,
@@ -73,7 +74,7 @@ def parse_result(answer: Answer, model: type[Parsed]) -> Parsed:
 def _read_sign_in_warnings(notice: str) -> list[str]:
     """Return the codes that a sign-in has put in the notice's cookie in place of a sentence. Any other notice has none."""
     words = notice.split()
-    return words if set(words) <= {PASSWORD_WARNING, CODES_WARNING} else []
+    return words if set(words) <= {PASSWORD_WARNING, CODES_WARNING, PHONE_WARNING} else []
 
 
 @dataclass

@@ -128,9 +128,37 @@ async def test_an_assistant_names_a_supervisor_corrects_the_form_and_withdraws(s
     assistant = await site.applicant(DELEGATE, supervisor=doctor)
     await site.does(ApprovalSupervisorDecided, registration_id=assistant.id, supervisor=doctor.email, decision="refuse")
     page = await site.browser(assistant)
+    await page.goto(f"/registrations/{assistant.id}")
+    await check(page)
+    await press(page, "Add a supervisor")
+    await fill(page, {"Supervisor’s email address": (await site.person()).email})
+    await press(page, "Request approval")
+    await expect(page.get_by_text("Pending", exact=True)).to_be_visible()
     for step in ("supervisors", "details", "withdraw"):
         await page.goto(f"/registrations/{assistant.id}/{step}")
         assert page.url.endswith(step)
         await check(page)
     await press(page, "Withdraw my registration")
     await expect(page.get_by_text("has been withdrawn").first).to_be_visible()
+
+
+async def test_a_rejected_applicant_learns_why_she_cannot_sign_in_and_registers_again(site):
+    dana, admin = await site.applicant("Dentist"), await site.browser(await site.person(ADMIN))
+    await admin.goto(f"/admin/registrations/{dana.id}")
+    await admin.locator("summary", has_text="Reject").click()
+    await fill(admin, {"Reason": "The license number is not yours."})
+    await press(admin, "Reject registration")
+    assert "The license number is not yours." in (await site.mail(dana.email, "registration.rejected")).text
+
+    page = await site.browser()
+    await page.goto("/sign-in")
+    for _ in range(5):
+        await sign_in(page, dana)
+        await expect(page.get_by_role("alert")).to_contain_text(re.compile("registration is closed.*see the email"))
+    await check(page)
+    await fill(page, {"Password": "Not-her-password-1"})
+    await press(page, "Sign in")
+    await expect(page.get_by_role("alert")).to_contain_text("The email address or password is incorrect.")
+
+    await sign_in(page, await site.applicant("Dentist", email=dana.email))
+    await expect(page.get_by_role("heading", name="My registration")).to_be_visible()

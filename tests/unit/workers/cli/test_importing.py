@@ -280,7 +280,7 @@ async def first_sign_in(state):
     await browser.press("Set", {"Link from": link, "New password": password, "Confirm": password})
     await browser.press("Sign in", {"Email address": address, "Password": password})
     await browser.press("Verify and finish", {"Verification code": generate_code(key_of(browser), portal.clock())})
-    await browser.follow("I have saved my codes")
+    await browser.press("I have saved my codes")
     await browser.press("Accept", {"I have read": True})
     return browser
 

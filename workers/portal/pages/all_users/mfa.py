@@ -1,7 +1,7 @@
 """Set up multi-factor authentication (MFA) with an authenticator app, and show the recovery codes once.
 
 The TOTP seed and the recovery codes are derived from the secret in the browser's cookie, so a reload shows the same QR
-code and no process stores a draft. A *setup ID* in a hidden field selects the seed: it is fixed for the first setup,
+code and no process stores a seed. A *setup ID* in a hidden field selects the seed: it is fixed for the first setup,
 and random for each replacement.
 """
 
@@ -23,6 +23,7 @@ from workers.portal.pages.all_users.passwords import CURRENT_PASSWORD
 from workers.portal.pages.all_users.sign_in import explain_lockout
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
+from workers.portal.session_cache import SessionCache
 
 _FIRST_SETUP = "first"
 """The setup ID of a first setup. Its seed is never shown again once the account has MFA."""
@@ -43,8 +44,11 @@ _CODE = Text(
 @page("/account/factor", "account", is_gated=False)
 async def second_factor(context: RequestContext) -> Response:
     """Show whether MFA is set up, or add the authenticator app. With ``?new``, replace it."""
+    if context.posted.get("_form") == "saved":
+        await cached_pages.delete_pages(context)  # Otherwise, Back would show the recovery codes again.
+        return context.redirect(context.next_page)
     has_factor = context.user.factor == "enrolled"
-    setup_id = _choose_setup_id(context, has_factor=has_factor)
+    setup_id = await _choose_setup_id(context, has_factor=has_factor)
     password_fields = () if setup_id == _FIRST_SETUP else (CURRENT_PASSWORD,)
     form = Form(
         context,
@@ -71,11 +75,18 @@ async def second_factor(context: RequestContext) -> Response:
     return _render_setup_page(context, form, seed)
 
 
-def _choose_setup_id(context: RequestContext, *, has_factor: bool) -> str:
+async def _choose_setup_id(context: RequestContext, *, has_factor: bool) -> str:
     """Continue the setup of the posted form, or of one that was saved when the session ended, or else begin one."""
+    cache = SessionCache(context.site, context.secret, topic="mfa")
     if setup_id := context.posted.get("setup") or context.unsent.get("setup"):
+        await cache.clear()  # The seed may be in use from now on, so no new page may show it.
         return setup_id
-    return secrets.token_hex(16) if has_factor else _FIRST_SETUP
+    if not has_factor:
+        return _FIRST_SETUP
+    # The user may already have scanned the QR code, so a reload must show the same one.
+    replacement_id = await cache.get("setup") or secrets.token_hex(16).encode()
+    await cache.put("setup", replacement_id, is_of_user=True)
+    return replacement_id.decode()
 
 
 def _render_setup_page(context: RequestContext, form: Form, seed: str) -> Response:

@@ -50,8 +50,22 @@ async def show_status(context: RequestContext) -> Response:
         return context.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
     role = parts.find_role(await parts.load_programme(context), registration.role)
     return context.render(
-        "registration/status.html", "My registration", registration=registration, role=role, parts=parts
+        "registration/status.html",
+        "My registration",
+        registration=registration,
+        role=role,
+        parts=parts,
+        supervisor_step=_assess_supervisor_step(registration),
     )
+
+
+def _assess_supervisor_step(registration: ListedRegistration) -> str:
+    """Return the state of the supervisor's approval. It is ``pending`` only while somebody has been asked."""
+    if all(requirement.code != "supervisor_missing" for requirement in registration.needs):
+        return "approved"
+    if registration.verified_at is None:
+        return "unverified"
+    return "pending" if any(supervisor.state == "asked" for supervisor in registration.supervisors) else "needed"
 
 
 @page("/registrations/{reference}/documents", "signed_in", file_bytes_max=lambda _: documents.BYTES_MAX)
@@ -61,9 +75,7 @@ async def upload(context: RequestContext) -> Response:
     form = parts.build_upload_form(context, registration, button="Upload")
     if await parts.process_upload(context, form, registration):
         updated_registration = await _load_own_registration(context)
-        if any(
-            requirement.code in ("document_missing", "document_deficient") for requirement in updated_registration.needs
-        ):
+        if parts.list_documents_to_send(updated_registration):
             return context.redirect(
                 context.request.url.path, "Your document has been received. Please upload the remaining document."
             )

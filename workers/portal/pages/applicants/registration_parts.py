@@ -180,6 +180,24 @@ def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
     return [*latest_by_type.values(), *(upload for upload in registration.documents if upload.document == "other")]
 
 
+def list_documents_to_send(registration: ListedRegistration) -> list[str]:
+    """Return the types of the required documents that are missing or must be replaced."""
+    return [
+        requirement.field.removeprefix("documents.")
+        for requirement in registration.needs
+        if requirement.code in ("document_missing", "document_deficient")
+    ]
+
+
+def needs_notary(registration: ListedRegistration) -> bool:
+    """Return whether the applicant must sign an identity form. One that is only illegible can be scanned again."""
+    is_only_illegible = any(
+        upload.document == "identity_form" and set(upload.lacks) == {"legibility"}
+        for upload in current_documents(registration)
+    )
+    return "identity_form" in list_documents_to_send(registration) and not is_only_illegible
+
+
 def build_upload_form(context: RequestContext, registration: ListedRegistration, button: str) -> Form | None:
     """Return the form for a document. None if the registration takes no more."""
     # Uploads are possible from the confirmation of the email address (``verified_at``) until the decision.
@@ -187,12 +205,6 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
     if registration.verified_at is None or registration.state in DECIDED or is_full:
         return None
     hint = f"PDF, JPEG or PNG, up to {wording.format_size(documents.BYTES_MAX)}."
-    # Preselect the first document among the unmet requirements (``needs``). One that only awaits review is skipped.
-    missing_documents = [
-        requirement.field.removeprefix("documents.")
-        for requirement in registration.needs
-        if requirement.code != "document_not_accepted"
-    ]
     return Form(
         context,
         Choice("document", "Document type", options=DOCUMENTS),
@@ -206,7 +218,7 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
         ),
         name="upload",  # The name tells this form apart from others on the same page.
         button=button,
-        initial={"document": next((name for name in missing_documents if name in DOCUMENTS), None)},
+        initial={"document": next(iter(list_documents_to_send(registration)), None)},
     )
 
 
