@@ -103,6 +103,11 @@ async def newest_of_cause(tx: Transaction, cause: str, *, limit: int) -> Sequenc
     return await tx.rows("dead_letters.newest_of_cause", cause=cause, most=limit)
 
 
+async def count_outcomes(tx: Transaction, cause: str) -> dict[str, int]:
+    """Return how many replayed or discarded messages of a cause are now in each state of the inbox."""
+    return {row["state"]: row["number"] for row in await tx.rows("dead_letters.outcomes_of_cause", cause=cause)}
+
+
 async def get(tx: Transaction, row_number: int) -> Row | None:
     """Return one dead letter with its body. Not everyone may see the body."""
     return await tx.row("dead_letters.one", no=row_number)

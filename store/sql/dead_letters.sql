@@ -66,3 +66,11 @@ SELECT no FROM dead_letters WHERE state = 'open' AND cause = :cause AND no <= :u
 -- name: newest_of_cause
 SELECT no, seq, kind, sender, died_at, attempts FROM dead_letters WHERE state = 'open' AND cause = :cause
 ORDER BY died_at DESC, no DESC LIMIT :most
+
+-- name: outcomes_of_cause
+-- The replayed and discarded messages of a cause, by their current state. Old messages have left the inbox.
+SELECT state, count(DISTINCT seq) AS number FROM (
+    SELECT l.seq, coalesce((SELECT i.state FROM inbox i WHERE i.seq = l.seq),
+        CASE l.state WHEN 'discarded' THEN 'discarded' ELSE 'done' END) AS state
+    FROM dead_letters l WHERE l.cause = :cause AND l.resolved_at IS NOT NULL
+) AS resolved GROUP BY state ORDER BY state

@@ -71,11 +71,12 @@ async def test_from_the_alarm_to_the_replay_by_keyboard_and_without_scripts(fail
         assert await page.inner_text("h1") == "Up to date, except for 3 failed messages"
         await press(page, "Review dead letters")
         assert await page.inner_text("h1") == "3 ticket.opened messages failed"
-        await press(page, "Dry run (3 messages)")
+        await page.fill("#why-1", "Repaired.")
+        async with page.expect_navigation():
+            await page.press("#why-1", "Enter")  # The form's first button is the dry run.
         assert "● 3 would succeed" in await page.inner_text("main")
         assert failed.counted.tickets() == []
-        await page.focus("#why-1")
-        await page.keyboard.type("Repaired.")
+        assert await page.input_value("#why-1") == "Repaired."
         await press(page, "Replay one message")
         assert "succeeded" in await page.inner_text(".notice")
         await press(page, "Replay 2 messages")
@@ -126,3 +127,22 @@ async def test_overview_follows_a_queue_and_says_when_it_cannot(tmp_path: Path) 
         await page.context.set_offline(True)
         await page.evaluate("refresh()")
         assert await page.is_visible("#outdated")
+
+
+@pytest.mark.tool
+async def test_a_causes_page_follows_a_replay_that_fails_again(failed: ProcessorBench) -> None:
+    async with served_console(failed.store) as site, browser() as opened, signed_in(opened, site) as page:
+        await page.goto("/")
+        await press(page, "Review dead letters")
+        await page.fill("#why-1", "Perhaps repaired.")
+        await press(page, "Replay 3 messages")
+        await site.finished()
+        await page.evaluate("refresh()")
+        assert (await page.inner_text("h1"), await violations(page)) == ("3 messages are being replayed", [])
+        failed.refuse_tickets_like("bad%")
+        while await failed.run_deferred(hours=1):
+            pass
+        site.snapshots.forget()
+        await page.evaluate("refresh()")
+        assert await page.inner_text("h1") == "3 ticket.opened messages failed"
+        assert "Pending" not in await page.inner_text("#why")

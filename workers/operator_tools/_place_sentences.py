@@ -36,10 +36,15 @@ def describe_problems(
     return [
         *_describe_outages(snapshot, broker),
         *_describe_queues(queues),
-        *_describe_stages([*stages, *channels]),
-        *_explain_channels(snapshot, channels),
+        *_describe_stages(stages),
+        *describe_channels(snapshot, channels),
         *_describe_unknown(snapshot, queues),
     ]
+
+
+def describe_channels(snapshot: Snapshot, channels: Sequence[Place]) -> list[str]:
+    """Return a sentence for each channel of the outbox that is late or paused, followed by the known causes."""
+    return [*_describe_stages(channels), *_explain_channels(snapshot, channels)]
 
 
 def _describe_outages(snapshot: Snapshot, broker: BrokerCounts) -> Iterator[str]:

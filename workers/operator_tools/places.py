@@ -11,7 +11,12 @@ from dataclasses import dataclass
 from handlers.operations.alert_checks import name_broker_outage
 from handlers.operations.operator_alerts import OperatorAlert
 from handlers.operations.status_snapshot import Snapshot
-from workers.operator_tools._place_sentences import count_undecided, describe_exceptions, describe_problems
+from workers.operator_tools._place_sentences import (
+    count_undecided,
+    describe_channels,
+    describe_exceptions,
+    describe_problems,
+)
 from workers.operator_tools._place_states import (
     BrokerCounts,
     Place,
@@ -31,6 +36,7 @@ __all__ = [
     "State",
     "assess",
     "count_undecided",
+    "describe_outbox_problems",
     "is_count_doubtful",
     "needs_broker_counts",
 ]
@@ -54,7 +60,7 @@ def assess(snapshot: Snapshot, broker: BrokerCounts) -> Assessment:
     """Return the state of every place, and the answer that follows from them."""
     queues = assess_queues(snapshot, broker)
     stages = assess_stored_stages(snapshot)
-    channels = [assess_channel(snapshot, channel) for channel in ("mail", "event", "answer")]
+    channels = _assess_channels(snapshot)
     problems = describe_problems(snapshot, broker, queues=queues, stages=stages, channels=channels)
     exceptions = list(describe_exceptions(snapshot))
     answer = f"Up to date, except for {' and '.join(exceptions)}" if exceptions else "Up to date"
@@ -66,6 +72,15 @@ def assess(snapshot: Snapshot, broker: BrokerCounts) -> Assessment:
         queues=queues,
         alerts=[*_find_broker_alerts(broker), *stored_alerts],
     )
+
+
+def describe_outbox_problems(snapshot: Snapshot) -> list[str]:
+    """Return those sentences of the assessment that are about the outbox."""
+    return describe_channels(snapshot, _assess_channels(snapshot))
+
+
+def _assess_channels(snapshot: Snapshot) -> list[Place]:
+    return [assess_channel(snapshot, channel) for channel in ("mail", "event", "answer")]
 
 
 def _find_broker_alerts(broker: BrokerCounts) -> Iterator[OperatorAlert]:

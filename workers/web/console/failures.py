@@ -78,7 +78,7 @@ async def cause_page(context: ConsoleContext) -> Response:
     failed = _find_group(status.causes, cause)
     retried = _find_group(status.waiting, cause)
     if failed is None and retried is None:
-        return await context.page("solved", "These dead letters have been resolved")
+        return await _outcomes_page(context, cause)
     newest_letters = await context.site.store.read(
         lambda tx: dead_letters.newest_of_cause(tx, cause, limit=_LISTED_MAX)
     )
@@ -106,6 +106,23 @@ async def cause_page(context: ConsoleContext) -> Response:
         replay_duration=timedelta(seconds=failed_count / _REPLAYS_PER_SECOND),
         step=_current_step(last_rehearsal, last_try),
     )
+
+
+async def _outcomes_page(context: ConsoleContext, cause: str) -> Response:
+    """Show what has become of a cause's messages. A replay closes a dead letter before its message has an outcome."""
+    counts = await context.site.store.read(lambda tx: dead_letters.count_outcomes(tx, cause))
+    if not counts:
+        title = "No failed messages have this cause"
+    elif "waiting" in counts:
+        title = f"{safe_text.pluralize(counts['waiting'], 'message is', 'messages are')} being replayed"
+    elif "dead" in counts:
+        title = f"{safe_text.pluralize(counts['dead'], 'message')} failed again"
+    elif "refused" in counts:
+        title = f"{safe_text.pluralize(counts['refused'], 'replayed message was', 'replayed messages were')} rejected"
+    else:
+        title = "These dead letters have been resolved"
+    outcomes = [(safe_text.state(state), count) for state, count in counts.items()]
+    return await context.page("outcomes", title, outcomes=outcomes)
 
 
 def _forget_steps(context: ConsoleContext, cause: str) -> None:
@@ -154,7 +171,7 @@ async def decide(context: ConsoleContext) -> Response:
     last_letter_number = max(context.numbers("upto"), default=0)
     letter_numbers = await site.store.read(lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number))
     if not letter_numbers:
-        return context.refuse(path, "No changes were made. These dead letters have already been resolved.")
+        return context.refuse(path, "No changes were made. These messages have already been replayed or discarded.")
     if button == "rehearse":
         site.rehearsals[cause] = await site.rehearse(letter_numbers[:REHEARSED_MAX])
         site.last_step_at[cause] = context.now

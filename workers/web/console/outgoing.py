@@ -21,6 +21,7 @@ from store.messaging.outbox import Channel
 from store.operations.message_history import format_destination
 from store.operations.overview import OutboxCount, Status
 from workers.operator_tools.operator_actions import NEVER_SEND, SEND_AGAIN, retry_emails_now
+from workers.operator_tools.places import describe_outbox_problems
 from workers.web.console import safe_text
 from workers.web.console.request_context import ConsoleContext
 from workers.web.console.safe_text import SafeText
@@ -64,9 +65,11 @@ async def outgoing_page(context: ConsoleContext) -> Response:
     messages = await store.read(partial(_read_outbox, chosen_filter))
     suppressed_address_count = await store.read(bounces.count_suppressed)
     stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
+    problems = [alert.text for alert in stalled_alerts] or describe_outbox_problems(snapshot)
     return await context.page(
         "outgoing",
-        title=stalled_alerts[0].text if stalled_alerts else _describe_undecided(messages.undecided_groups),
+        title=problems[0] if problems else _describe_undecided(messages.undecided_groups),
+        problems=problems,
         stalled_alerts=stalled_alerts,
         sent_email_count=_count_sent_emails(snapshot.status),
         pending_sentences=_describe_pending(snapshot.status),

@@ -39,6 +39,9 @@ _NUMBER_DIGITS_MAX = 18
 """A longer number might not fit the database's 64-bit integers."""
 REASON_LENGTH_MAX: Final = 500
 """An operator's reason for an action is cut to this length."""
+_KEPT_FIELDS: Final = ("part", "on", "why")
+"""The form fields whose entries outlast a redirect: a job, its run date and the reason."""
+_PREVIEW_BUTTONS: Final = ("rehearse", "audience")
 PAGES: Final = {
     "/": "Overview",
     "/failures": "Dead letters",
@@ -192,9 +195,11 @@ class ConsoleContext:
         snapshot = await self.site.snapshots.latest()
         zone = self.site.programme.policy.zone  # The time zone of the state's monitoring program.
         flash_message = self.session.said
+        entries = {name: SafeText(self.session.entries.get(name, "")) for name in _KEPT_FIELDS}
         # A page's automatic refresh sends X-Refresh. It must not use up a message that is meant for the next page.
         if "x-refresh" not in self.request.headers:
             self.session.said = None
+            self.session.entries = {}
         text = self.site.templates.get_template(f"{template}.html").render(
             title=safe_text.sentence(title),
             pages=PAGES,
@@ -202,6 +207,7 @@ class ConsoleContext:
             badges=_build_navigation_badges(snapshot),
             current_path=self.request.url.path,
             flash_message=flash_message,
+            entries=entries,
             is_refusal=self.session.is_refusal,
             is_refreshable=self.request.method == "GET" and status != 404,  # A refresh loads the same URL with GET.
             operator=safe_text.sentence(self.session.operator),
@@ -219,6 +225,9 @@ class ConsoleContext:
         """Redirect to a page that shows a flash message. Reloading that page does not repeat the action."""
         self.session.said = safe_text.sentence(message)
         self.session.is_refusal = is_refusal
+        self.session.entries = {name: self.field(name) for name in _KEPT_FIELDS}
+        if not is_refusal and self.field("do") not in _PREVIEW_BUTTONS:
+            del self.session.entries["why"]  # The reason has been used, and the next action needs its own.
         self.site.snapshots.forget()  # The action may have changed the database.
         return RedirectResponse(path, 303)
 

@@ -34,6 +34,8 @@ class Session:
     """The flash message about the last action, which the next page shows."""
     is_refusal: bool = False
     """Whether the flash message is an error."""
+    entries: dict[str, str] = field(default_factory=dict)
+    """What the operator entered in the last form, which the next page offers again."""
 
 
 @dataclass(slots=True)
