@@ -8,13 +8,30 @@ import re
 import textwrap
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from email.header import Header
+from email.base64mime import header_encode
+from email.headerregistry import BaseHeader, HeaderRegistry
 from email.message import MIMEPart
 from email.utils import quote
+from functools import lru_cache
+
+
+class _CachedHeaders(HeaderRegistry):
+    """The library creates a class and parses a Content-Type each time that it needs one. That is most of an email's cost."""
+
+    @lru_cache(maxsize=64)  # noqa: B019 - the only instance lives as long as the module
+    def __getitem__(self, name: str) -> type[BaseHeader]:
+        return super().__getitem__(name)
+
+    @lru_cache(maxsize=64)  # noqa: B019
+    def __call__(self, name: str, value: str) -> BaseHeader:
+        return super().__call__(name, value)
+
 
 _LINE_OCTETS_MAX = 998  # RFC 5322 §2.1.1
-_POLICY = email.policy.SMTPUTF8.clone(refold_source="none", max_line_length=76)
+_POLICY = email.policy.SMTPUTF8.clone(refold_source="none", max_line_length=76, header_factory=_CachedHeaders())
 """Headers are written as given. Refolding would encode a long List-Id, or a mailbox such as jörg@example.org."""
+_ENCODED_WORD = re.compile(rb".{1,39}(?![\x80-\xbf])", re.DOTALL)
+"""Whole UTF-8 characters that fit on a line after "Subject:". ``email.header.Header`` needs a millisecond to find them."""
 _MEDIA_TYPE = re.compile(r"[a-z]+/[a-z0-9.+-]+")
 _UNSAFE_FILE_NAME_CHARS = re.compile(r"[^A-Za-z0-9._-]+")
 
@@ -34,9 +51,9 @@ class Attachment:
 
 def encode_header_text(text: str) -> str:
     """Return text for a header. Other text than plain ASCII is encoded (RFC 2047)."""
-    return (
-        text if _is_plain(text) else Header(text, "utf-8", maxlinelen=76, header_name="Subject").encode(linesep="\r\n")
-    )
+    if _is_plain(text):
+        return text
+    return "\r\n ".join(header_encode(word, "utf-8") for word in _ENCODED_WORD.findall(text.encode()))
 
 
 def named_mailbox(name: str, address: str) -> str:
@@ -59,7 +76,7 @@ def build_email(headers: Mapping[str, str], text: str, html: str, attachments: S
     # No text can contain its own hash. Attachments are in base64, which has no hyphens.
     boundary = hashlib.sha256(f"{text}\0{page}".encode()).hexdigest()[:32]
     message = MIMEPart(_POLICY)
-    message.make_alternative(f"alternative-{boundary}")
+    message.set_raw("Content-Type", f'multipart/alternative;\r\n boundary="alternative-{boundary}"')
     message.attach(_build_text_part(text, "plain"))
     message.attach(_build_text_part(page, "html"))
     if attachments:
@@ -68,7 +85,7 @@ def build_email(headers: Mapping[str, str], text: str, html: str, attachments: S
         message.attach(_build_file_part(attachment))
     for name, value in headers.items():
         message.set_raw(name, value)
-    message["MIME-Version"] = "1.0"
+    message.set_raw("MIME-Version", "1.0")
     return message.as_bytes()
 
 
