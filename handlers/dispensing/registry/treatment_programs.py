@@ -29,15 +29,14 @@ _Run = tuple[PharmacyRegistration, Sequence[Content]]
 
 
 class _Sign(NamedTuple):
-    """A sign that a registered dispenser, or an unregistered number, is a program's. ``status`` says what the sign is."""
+    """A sign that a registered dispenser, or an unregistered number, is a program's. ``status`` says what the sign is.
+
+    With a dispenser, ``number`` is the one under which the records came.
+    """
 
     dispenser: str
     number: str
     status: Status
-
-    @classmethod
-    def for_dispenser(cls, key: str, status: Status) -> _Sign:
-        return cls(dispenser=key, number="", status=status)
 
     @classmethod
     def for_number(cls, number: str, status: Status) -> _Sign:
@@ -119,7 +118,8 @@ def _list_signs(pharmacy: PharmacyRegistration, contents: Sequence[Content]) -> 
         return []
     signs = [_Sign.for_number(number, status) for number in _find_numbers_outside_entry(pharmacy.known, contents)]
     if pharmacy.known is not None:
-        signs.append(_Sign.for_dispenser(pharmacy.known.dispenser, status))
+        key = pharmacy.known.dispenser
+        signs += [_Sign(key, number, status) for number in {content.dispenser for content in contents}]
     return signs
 
 
@@ -173,9 +173,9 @@ async def protect_stored_records(tx: Transaction, dispenser: str, number: str) -
     if holder is None:
         await _store_sign(tx, _Sign.for_number(number, "records"))
     if dispenser:
-        await _store_sign(tx, _Sign.for_dispenser(dispenser, "records"))
+        await _store_sign(tx, _Sign(dispenser, number, "records"))
     elif holder is not None:
-        await _store_sign(tx, _Sign.for_dispenser(holder.dispenser, "records"))
+        await _store_sign(tx, _Sign(holder.dispenser, number, "records"))
 
 
 async def _check_former_numbers(tx: Transaction, pharmacy: PharmacyRegistration, contents: Sequence[Content]) -> None:
@@ -189,9 +189,20 @@ async def _check_former_numbers(tx: Transaction, pharmacy: PharmacyRegistration,
 
 
 async def _store_sign(tx: Transaction, sign: _Sign) -> None:
-    is_new = await treatment_statuses.add_claim(tx, dispenser=sign.dispenser, number=sign.number, status=sign.status)
-    if is_new and sign.dispenser:
+    if not sign.dispenser:
+        await treatment_statuses.add_claim(tx, dispenser="", number=sign.number, status=sign.status)
+        return
+    if await treatment_statuses.add_claim(tx, dispenser=sign.dispenser, number="", status=sign.status):
         await _protect_other_sites(tx, sign.dispenser)
+    # A former number may be a seller's, and the decision will only be about the buyer.
+    entry = await dispensers.get(tx, sign.number)
+    if (
+        entry
+        and entry.dispenser == sign.dispenser
+        and sign.number in entry.former_numbers
+        and await is_undecided(tx, entry)
+    ):
+        await number_holders.keep_protected(tx, sign.number, sign.dispenser)
 
 
 async def _protect_other_sites(tx: Transaction, program: str) -> None:
@@ -202,7 +213,7 @@ async def _protect_other_sites(tx: Transaction, program: str) -> None:
         if site is None:
             await _store_sign(tx, _Sign.for_number(number, "shared"))
         else:
-            await _store_sign(tx, _Sign.for_dispenser(site.dispenser, "shared"))
+            await _store_sign(tx, _Sign(site.dispenser, number, "shared"))
 
 
 async def apply_decision(

@@ -8,7 +8,7 @@ from pydantic import ValidationError
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.dispensing import treatment_statuses
 from tests.helpers.databases import rows
-from tests.helpers.treatment_programs import ENTRY, PROGRAM, Registry
+from tests.helpers.treatment_programs import ENTRY, PROGRAM, WAYS, Registry
 
 MAIN, NORTH, NPI, NCPDP = "AB1234563", "FE1234563", "1234567893", "0700004"
 DETAILS = {"npi": NPI, "ncpdp": NCPDP, "contact_phone": "860-555-0123", "facility": "institutional"}
@@ -69,6 +69,32 @@ async def test_a_possible_programs_fills_stay_hidden_if_the_buyer_is_cleared_in_
     await registry.change(NORTH, facility="none", keeps_protection=False)
     await registry.fill(NORTH, 2)
     assert await registry.disclosed() == {2}
+
+
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize(("signed", "disclosed"), [(MAIN, {3}), (NORTH, {1, 2, 3})])
+async def test_a_sellers_sign_that_arrives_after_the_sale_outlasts_the_decision_on_the_buyer(
+    registry, way, signed, disclosed
+):
+    await registry.fill(MAIN, 1)
+    await registry.change(MAIN, dea=NORTH)
+    await registry.fill(signed, 2, way, DSP24="02")
+    await registry.fill(NORTH, 3)
+    await registry.deny(NORTH)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == (disclosed, set())
+
+
+async def test_a_false_sign_under_a_former_number_ends_with_a_decision_on_that_number(registry):
+    await registry.change(MAIN, dea=NORTH)
+    await registry.fill(MAIN, 1, DSP24="02")
+    await registry.deny(NORTH)
+    await registry.change(NORTH, dea=MAIN)
+    await registry.deny(MAIN)
+    await registry.change(MAIN, dea=NORTH)
+    await registry.fill(MAIN, 2, DSP24="02")
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == ({1, 2}, set())
 
 
 @pytest.mark.concurrent
