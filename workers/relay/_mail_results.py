@@ -58,7 +58,9 @@ class ResultRecorder:
     def record(self, email: Email, sent: SendResult, batch: Batch) -> None:
         """Act on what the transport says about an email."""
         batch.record_result(sent)
-        self._outage_log.record(sent)
+        # A server that is busy with our other emails is not away. It only limits the number of connections.
+        if isinstance(sent, Accepted) or not self.throttle.in_work:
+            self._outage_log.record(sent)
         match sent:
             case Accepted():
                 self.throttle.record_acceptance()

@@ -1,5 +1,6 @@
 """An email that meets a quota, an outage, a limit or a closed mailbox still reaches its reader, and is still true."""
 
+import asyncio
 from datetime import date, timedelta
 
 import pytest
@@ -16,6 +17,7 @@ from tests.helpers.mail_site import UNKNOWN, MailSite, people
 from tests.helpers.people import DELEGATE, example_renderer, open_account
 from tests.helpers.records import know_drugs
 from tests.helpers.reminders import DAY, UNREACHABLE, Practice
+from tests.helpers.site import until
 from tests.unit.handlers.bench import HandlerBench, example_programme
 
 MONDAY = date(2026, 6, 15)
@@ -63,7 +65,7 @@ async def test_a_single_rejection_for_a_quota_is_retried(site, reply, is_after_r
 
 
 async def test_a_rolling_quota_refuses_no_email(site, monkeypatch):
-    """Each half hour brings ten emails, and frees ten places one by one."""
+    """Places become free one by one, as fast as new emails come."""
     monkeypatch.setattr("workers.relay.throttling._BACKOFF_MAX_SECONDS", 0.0)
     free_places = 0
 
@@ -94,6 +96,32 @@ async def test_an_outage_is_logged_once_with_its_reason(site):
         ("mail_server_back", "info", None),
     ]
     assert {line["state"] for line in lines if line["event"] == "mail_settled"} == {"sent"}
+
+
+async def test_a_limit_on_connections_is_not_logged_as_an_outage(site):
+    site.server.results = [Accepted("250 queued"), Temporary(421, "4.7.0 Too many connections")]
+    site.server.gate = asyncio.Event()
+    with capture_logs() as lines:
+        sending = asyncio.create_task(site.send(*people(2)))
+        await until(lambda: not site.server.results, "the second email is turned away")
+        site.server.gate.set()
+        await sending
+    assert [line["event"] for line in lines if "server" in line["event"]] == []
+
+
+@pytest.mark.parametrize(
+    ("notice", "states"), [("submission.status_report", {"sent": 100}), ("submission.delayed", {"sent": 90, "due": 10})]
+)
+async def test_rule_47_a_routine_report_waits_at_most_a_week_for_the_hourly_limit(site, notice, states):
+    facts = example_renderer().template(notice).sample
+    routine = {**facts, "status": "accepted"} if "status" in facts else facts
+    await site.send(*["gateway@example.org"] * 100, notice=notice, facts=routine)
+    site.now += timedelta(days=6)
+    await site.send()
+    assert await site.states() == {"sent": 60, "due": 40}
+    site.now += timedelta(days=1)
+    await site.send()
+    assert await site.states() == states
 
 
 @pytest.mark.parametrize(
