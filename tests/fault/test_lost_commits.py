@@ -9,6 +9,7 @@ import pytest
 import messages
 from messages.codec import encode
 from messages.envelope import Envelope
+from messages.errors import Misconfigured
 from store.recovery import comparison
 from tests.helpers.asap_writer import write_void
 from tests.helpers.databases import change, rows
@@ -20,6 +21,7 @@ from workers import factory
 from workers.cli.installers._recovery_check import examine_recovery
 from workers.consumer.attempt import Attempt
 from workers.recovery import lost_commit_check
+from workers.startup import process
 
 
 @pytest.mark.parametrize("later_commits", [0, 1, 3])
@@ -101,6 +103,23 @@ async def test_rows_that_an_interrupted_recovery_restored_are_not_later_work(pri
     await standby.store.write(lambda tx: comparison.record_loss(tx, loss.first_lost))
     assert await standby.recover() == {}
     assert await standby.alerts() == []
+
+
+async def test_lost_commits_keep_a_database_from_being_migrated_only_if_it_was_not_used_since(any_primary, monkeypatch):
+    await any_primary.open_ticket("a")
+    standby = await any_primary.standby()
+    for name in "bcd":
+        await any_primary.open_ticket(name)
+    monkeypatch.setattr(process, "migrations", lambda _: [("9999_later", "")])
+    settings = standby.site.settings()
+    with pytest.raises(Misconfigured, match="Run `pmp recover` first"):
+        await process.refuse_migration_before_recovery(settings, standby.store)
+
+    await standby.open_ticket("later")
+    assert await standby.alerts() == ["commits_lost"]
+    await process.refuse_migration_before_recovery(settings, standby.store)
+    assert await standby.recover() == {}
+    assert sorted(await standby.column("SELECT ticket_id FROM tickets")) == [*"abcd", "later"]
 
 
 async def test_the_recovery_undoes_no_later_revocation_or_password_change(any_primary):
