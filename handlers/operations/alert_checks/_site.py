@@ -67,16 +67,15 @@ def check_future_runs(last_on: date | None) -> Iterator[OperatorAlert]:
         )
 
 
-def check_date_jump(last_run_on: date | None, today: date) -> Iterator[OperatorAlert]:
-    """Alert if the daily jobs wait until an operator confirms the date. ``last_run_on`` is None if they do not."""
-    if last_run_on is not None:
-        yield OperatorAlert(
-            name="clock_wrong",
-            urgency="now",
-            text=f"The daily jobs wait, because they last ran on {format_date(last_run_on)}",
-            detail=f"If today is {format_date(today)}, confirm that with `pmp clock --why TEXT`. If not, correct the clock.",
-            command="timedatectl",
-        )
+def build_date_jump_alert(last_run_on: date, today: date) -> OperatorAlert:
+    """Return the alert that the daily jobs wait until an operator confirms the date."""
+    return OperatorAlert(
+        name="clock_wrong",
+        urgency="now",
+        text=f"The daily jobs wait, because they last ran on {format_date(last_run_on)}",
+        detail=f"If today is {format_date(today)}, confirm that with `pmp clock --why TEXT`. If not, correct the clock.",
+        command="timedatectl",
+    )
 
 
 def check_recovery(findings: Sequence[journal.RecoveryFinding]) -> Iterator[OperatorAlert]:

@@ -63,6 +63,14 @@ async def _running_in_the_afternoon(stage):
     await running(stage)
 
 
+async def _jumps_ten_days(stage):
+    await stage.stop()
+    await stage.later(timedelta(days=10))
+    for command in (["prove"], ["backup", str(stage.site.folder / "night.db")]):
+        assert (await stage.pmp(*command))[0] == 0
+    await stage.start("run")
+
+
 MISHAPS = (
     Mishap(
         "a heartbeat from the future, and then no worker",
@@ -75,6 +83,13 @@ MISHAPS = (
         _starts_years_ahead,
         Alert("clock_wrong", "Scheduled jobs have run for"),
         repair=_confirm_the_clock,
+    ),
+    Mishap(
+        "a jump of the date, or a long outage",
+        _jumps_ten_days,
+        Alert("clock_wrong", "The daily jobs wait"),
+        repair=_confirm_the_clock,
+        before=_running_in_the_afternoon,
     ),
     Mishap(
         "one start with the clock five hours behind",

@@ -105,6 +105,7 @@ def _days_pass(days):
         await stage.stop()
         await stage.later(timedelta(days=days))
         assert (await stage.pmp("prove"))[0] == 0  # the nightly proof would run on the real clock
+        assert (await stage.pmp("clock", "--why", "The site was stopped"))[0] == 0
         await stage.start("run")
         await settled(stage, {"backup_too_old"})
 
