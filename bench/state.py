@@ -82,8 +82,8 @@ _REQUESTS = (
 """What a request leaves behind and later work reads. The stored report and the audit entry are left out."""
 _BY_PATIENT = f"""
     INSERT INTO patient_records (month, patient_key, filled_on, dispenser, prescription_number, fill_number, quantity,
-        partial_fill, zip, prescriber, written_on, days_supply, product_id, has_duty)
-    SELECT month, patient_key, day, pharmacy, {_NUMBER}, 0, '30', 0, zip, {_DOCTOR}, day, 22, ndc, 1
+        partial_fill, zip, prescriber, written_on, days_supply, product_id, has_duty, sold_on)
+    SELECT month, patient_key, day, pharmacy, {_NUMBER}, 0, '30', 0, zip, {_DOCTOR}, day, 22, ndc, 1, ''
     {_FILLS} AND month = {{month}} ORDER BY 2, 3"""
 # These two are not sorted. Sorted rows would fill each page completely, which no real store has.
 _IDENTITIES = """

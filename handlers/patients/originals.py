@@ -8,9 +8,10 @@ numbered fields, so ``PAT12`` is field 12 of the patient segment. Callers use th
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
-from functools import cache, partial
+from functools import cache, lru_cache, partial
 from typing import Any, Final
 
 from messages.asap.escapes import ESCAPE, Escapes
@@ -25,6 +26,8 @@ _SEGMENTS: Final = ("PAT", "DSP", "PRE")
 _SEPARATOR: Final = slice(3, 4)
 """Where the text has its field separator: right after the name of the first segment."""
 _DATES: Final = frozenset({"PAT18", "DSP03", "DSP05", "DSP17", "AIR12", "AIR26"})
+_JSON_DATE_SOLD: Final = re.compile(r'"sold_on"\s*:\s*("(?:[^"\\]|\\.)*"|[0-9]+)')
+"""This finds the field's value, which is a string or a number. It cannot match inside a string, where quotes are escaped."""
 
 
 def read_original(text: str) -> Original:
@@ -37,14 +40,22 @@ def read_whole_original(text: str) -> Original:
     return _build_reader(text, (*_SEGMENTS, "AIR"))
 
 
-def read_dispensing_segment(text: str) -> Original:
-    """Return a reader for only the dispensing (DSP) fields. For ASAP, it takes a fraction of the time of ``read_original``."""
-    if _is_json(text) or ESCAPE in text:
-        return read_original(text)
+def read_date_sold(text: str) -> str:
+    """Return what ``read_original`` returns for DSP17, in a fraction of the time. The projection reads it in every record."""
+    if _is_json(text):
+        values = _JSON_DATE_SOLD.findall(text)
+        return _read_json_date_sold(values[-1]) if values else ""
+    if ESCAPE in text:
+        return read_original(text)("DSP17")
     separator = text[_SEPARATOR]
     terminator = _find_terminator(text, separator)
     fields = text.partition(f"{terminator}DSP{separator}")[2].partition(terminator)[0]
-    return partial(_read_asap_field, {"DSP": ["DSP", *fields.split(separator)]})
+    return _read_asap_field({"DSP": ["DSP", *fields.split(separator)]}, "DSP17")
+
+
+@lru_cache(maxsize=4096)  # The same days come up again and again.
+def _read_json_date_sold(value: str) -> str:
+    return _read_json_field({"sold_on": json.loads(value)}, "DSP17")
 
 
 def read_ingredients(text: str) -> list[Original]:

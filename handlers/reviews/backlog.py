@@ -15,6 +15,7 @@ from typing import TypeVar
 from handlers.patients.names import encode_name_sounds
 from handlers.patients.normalization import read_identity
 from handlers.reviews.projection import read_patient_record
+from handlers.reviews.supply_records import read_sold_day
 from store.accounts.prescriber_numbers import NumberPair
 from store.contract import Row
 from store.patients.identities import IdentityRow
@@ -27,7 +28,7 @@ _SLICE_MIN = 500  # The rows in one transaction. On SQLite, patient reports wait
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
 _VARIANTS_MAX = 2500  # A name variant takes less than half the time of a record.
 _SLICES = 16  # A large backlog gets larger transactions, because they need less time for each row.
-_STATUS_COLUMNS = slice(-3, None)  # These are state, revision and known_as. A slice is faster than three names.
+_LAST_COLUMNS = slice(-5, None)  # A slice is faster than five names.
 
 
 @dataclass(slots=True)
@@ -57,10 +58,13 @@ class Backlog:
         self._new += [(review.patient_key, review) for review in page.reviews]
         for row in page.records:
             record = read_patient_record(row)
-            state, revision, variant_patient_key = row[_STATUS_COLUMNS]
+            text, received_on, state, revision, variant_patient_key = row[_LAST_COLUMNS]
             is_first_version = revision <= 1
             if state == "active":
-                self._add_record(record, is_first_version=is_first_version)
+                if is_first_version:
+                    self._add_new_record(record, read_sold_day(text, record.filled_on, received_on))
+                else:
+                    self._changed[record.key] = record
                 if npi := row["prescriber_npi"]:
                     self._number_pairs.add((record.prescriber, npi))
                 is_variant_stored = variant_patient_key == record.patient_key
@@ -69,12 +73,9 @@ class Backlog:
             elif not is_first_version:
                 self._changed[record.key] = None
 
-    def _add_record(self, record: PatientRecord, *, is_first_version: bool) -> None:
-        if is_first_version:
-            # ``marshal`` accepts only plain tuples, and slicing makes one.
-            self._new.append((record.patient_key, marshal.dumps(record[:])))
-        else:
-            self._changed[record.key] = record
+    def _add_new_record(self, record: PatientRecord, sold_on: str) -> None:
+        # ``marshal`` accepts only plain tuples. The date sold is the last field.
+        self._new.append((record.patient_key, marshal.dumps((*record[:-1], sold_on))))
 
     def _add_name_variant(self, row: Row, patient_key: str) -> None:
         """Keep the patient's entry for the search index."""

@@ -19,8 +19,8 @@ from store.dispensing import drugs
 from store.reviews import supplies
 from store.reviews.treatments import PatientRecord
 
-ScheduledFill = tuple[str, PatientRecord, str]
-"""A patient, a record of a scheduled drug, and the strictest schedule in it."""
+ScheduledFill = tuple[str, PatientRecord, str, str]
+"""A patient, a record of a scheduled drug, the strictest schedule in it, and the prescriber's number as it was reported."""
 
 _STRICTEST_FIRST = (*sorted(SCHEDULES - {"V"}), NARCOTIC_V, "V")  # The numerals sort as text in that order.
 _QUESTIONABLE_DAYS = 90
@@ -58,10 +58,15 @@ async def load_scheduled_fills(tx: Transaction, records: Iterable[tuple[str, Pat
     return await _unify_prescriber_numbers(tx, scheduled)
 
 
-async def _unify_prescriber_numbers(tx: Transaction, scheduled: Sequence[ScheduledFill]) -> list[ScheduledFill]:
+async def _unify_prescriber_numbers(
+    tx: Transaction, scheduled: Sequence[tuple[str, PatientRecord, str]]
+) -> list[ScheduledFill]:
     """Give all records of one prescriber's account the same prescriber number."""
     attributed = await attribute_for_reviews(tx, [record for _, record, _ in scheduled])
-    return [(patient, record, schedule) for (patient, _, schedule), record in zip(scheduled, attributed, strict=True)]
+    return [
+        (patient, record, schedule, reported.prescriber)
+        for (patient, reported, schedule), record in zip(scheduled, attributed, strict=True)
+    ]
 
 
 def _limit_days_supply(

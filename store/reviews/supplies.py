@@ -1,6 +1,6 @@
 """Read dispensation records as the pharmacy sent them (rule 50).
 
-The derived tables that list records by patient lack some fields, such as the date sold, the unit and the drug schedule.
+The derived tables that list records by patient lack some fields, such as the unit and the drug schedule.
 """
 
 from __future__ import annotations
@@ -24,6 +24,6 @@ async def load_submitted_rows(tx: Transaction, keys: Collection[RecordKey]) -> M
 
 
 async def load_sales(tx: Transaction, keys: Sequence[RecordKey]) -> Mapping[int, Row]:
-    """Return narrower rows than ``load_submitted_rows``, by their keys' positions. Every new record is read this way."""
+    """Return the rows that show some records' dates sold, by their keys' positions."""
     rows = await tx.rows("supplies.sales", keys=json.dumps(keys)) if keys else ()
     return {row["place"]: row for row in rows}

@@ -14,10 +14,10 @@ SELECT seq FROM inbox WHERE seq >= :first AND seq <= :upto AND kind LIKE 'dispen
 WITH batches AS (
     SELECT seq FROM inbox INDEXED BY inbox_imports
     WHERE kind IN ('import.fills', 'import.reviews', 'import.withdrawal') AND seq > :after AND seq <= :upto AND kind <> 'import.reviews')
-SELECT {d.fill}, d.state, d.revision, NULL
+SELECT {d.fill}, d.original, d.received_on, d.state, d.revision, NULL
 FROM batches AS b CROSS JOIN json_each(:born_on_days) AS k CROSS JOIN dispensations AS d WHERE d.seq = b.seq AND d.patient_born_on = k.value
 UNION ALL
-SELECT {d.fill}, d.state, d.revision, NULL
+SELECT {d.fill}, d.original, d.received_on, d.state, d.revision, NULL
 FROM batches AS b CROSS JOIN json_each(:born_on_days) AS k CROSS JOIN dispensation_versions AS v CROSS JOIN dispensations AS d
 WHERE v.superseded_by_seq = b.seq AND v.patient_born_on = k.value AND {d.fill_key = v.fill_key}
 
@@ -25,11 +25,11 @@ WHERE v.superseded_by_seq = b.seq AND v.patient_born_on = k.value AND {d.fill_ke
 WITH batches AS (
     SELECT seq FROM inbox WHERE kind IN ('import.fills', 'import.reviews', 'import.withdrawal') AND seq > :after AND seq <= :upto
         AND kind <> 'import.reviews')
-SELECT {d.fill}, d.state, d.revision, NULL
+SELECT {d.fill}, d.original, d.received_on, d.state, d.revision, NULL
 FROM batches AS b CROSS JOIN jsonb_array_elements_text(CAST(:born_on_days AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM dispensations WHERE seq = b.seq AND patient_born_on = k.value OFFSET 0) AS d
 UNION ALL
-SELECT {d.fill}, d.state, d.revision, NULL
+SELECT {d.fill}, d.original, d.received_on, d.state, d.revision, NULL
 FROM batches AS b CROSS JOIN jsonb_array_elements_text(CAST(:born_on_days AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM dispensation_versions WHERE superseded_by_seq = b.seq AND patient_born_on = k.value OFFSET 0) AS v
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = v.fill_key} OFFSET 0) AS d

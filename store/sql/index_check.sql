@@ -23,7 +23,7 @@ WHERE {seq in span} AND state = 'active'
 -- name: entry
 -- One entry of the index, if searches read its month.
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
-    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported
+    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, NULL AS sold_on
 FROM patient_records AS r
 WHERE r.month = (SELECT month FROM record_months WHERE month = :month) AND r.patient_key = :patient_key
     AND {r.fill_key = parameters}

@@ -12,7 +12,8 @@ FROM jsonb_each_text(CAST(:months AS jsonb)) AS m
 -- name: records sqlite
 -- Rule 126: The active records in some ranges of patient keys that may count for a quarter. Each month has the least days' supply.
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
-    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, d.species, d.payment_type, d.marks, d.original,
+    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, r.sold_on,
+    d.species, d.payment_type, d.marks, d.original,
     d.patient_born_on, d.patient_gender, d.said_at, d.revision
 FROM json_each(:ranges) AS k CROSS JOIN json_each(:months) AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_key < k.value
@@ -21,7 +22,8 @@ WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_
 
 -- name: records postgres
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
-    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, d.species, d.payment_type, d.marks, d.original,
+    r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, r.sold_on,
+    d.species, d.payment_type, d.marks, d.original,
     d.patient_born_on, d.patient_gender, d.said_at, d.revision
 FROM jsonb_each_text(CAST(:ranges AS jsonb)) AS k CROSS JOIN jsonb_each_text(CAST(:months AS jsonb)) AS m
 CROSS JOIN LATERAL (SELECT * FROM patient_records

@@ -12,12 +12,12 @@ FROM jsonb_array_elements(CAST(:keys AS jsonb)) AS k(value) CROSS JOIN LATERAL
     (SELECT * FROM dispensations WHERE {fill_key = k.value} OFFSET 0) AS d
 
 -- name: sales sqlite
--- What a course of treatment needs of some records as they were sent. ``place`` is the key's position, counted from 0.
-SELECT k.key AS place, d.original, d.revision, d.received_on, d.said_at, d.prescriber_dea
+-- What shows the dates sold of some records. ``place`` is the key's position, counted from 0.
+SELECT k.key AS place, d.original, d.revision, d.received_on, d.said_at
 FROM json_each(:keys) AS k CROSS JOIN dispensations AS d
 WHERE {d.fill_key = k.value}
 
 -- name: sales postgres
-SELECT k.no - 1 AS place, d.original, d.revision, d.received_on, d.said_at, d.prescriber_dea
+SELECT k.no - 1 AS place, d.original, d.revision, d.received_on, d.said_at
 FROM jsonb_array_elements(CAST(:keys AS jsonb)) WITH ORDINALITY AS k(value, no) CROSS JOIN LATERAL
     (SELECT * FROM dispensations WHERE {fill_key = k.value} OFFSET 0) AS d

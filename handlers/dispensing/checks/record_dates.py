@@ -11,7 +11,7 @@ from messages.asap.values import iso_date
 
 def read_record_day(original: Original, field: str) -> date | None:
     """Return the day in a field such as ``DSP17``, or None if the field is empty or has no real date."""
-    return _parse_day(original(field))
+    return parse_record_day(original(field))
 
 
 def read_dispensed_on(original: Original, filled_on: str) -> str:
@@ -21,6 +21,7 @@ def read_dispensed_on(original: Original, filled_on: str) -> str:
 
 
 @lru_cache(maxsize=4096)  # The records of some years have no more different days.
-def _parse_day(text: str) -> date | None:
+def parse_record_day(text: str) -> date | None:
+    """Return the day in a field's value, or None if it is no real date."""
     day = iso_date(text.replace("-", ""))
     return date.fromisoformat(day) if day else None

@@ -71,7 +71,7 @@ async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecor
     lookup = await load_patient_lookup(tx, {record.patient_key for record in records})
     patient_records = [(patient_id, record) for record in records if (patient_id := lookup.owner_of(record))]
     needing_review = []
-    for patient_id, record, schedule in await load_scheduled_fills(tx, patient_records):
+    for patient_id, record, schedule, _ in await load_scheduled_fills(tx, patient_records):
         # A new course has no reviews yet, so it has missed each one that its fill requires.
         if build_course(patient_id, record, schedule, policy).missed:
             needing_review.append(_Fill(patient_id, record))

@@ -8,12 +8,14 @@ from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from messages.account import AccountDeactivated
 from messages.patient import PatientMergeDeclined, PatientMixReported
-from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DEA, ROBIN, Story, on
+from messages.review import ReviewRecorded
+from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import DECISION, ELSEWHERE, repeat_migration
 from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import load_drugs
+from tests.helpers.records import bring
 from tests.helpers.reporting_month import ReportingMonth, fill
 
 pytestmark = pytest.mark.long
@@ -37,6 +39,24 @@ async def test_an_overdue_review_is_listed_while_the_sold_supply_lasts(story, de
         await story.fill(filled)
     await story.fill(62, sold_on=str(on(62 + delay)), reported=62 + delay)
     assert len(await story.read_due_rows(day)) == (day < 62 + delay + 30)
+
+
+async def test_a_revision_adds_and_removes_the_date_sold(story):
+    body = await story.fill(0)
+    for day, fields, last_day in ((10, {"sold_on": str(on(9))}, 38), (11, {}, 29)):
+        await bring(story.store, body | fields | {"status": "revise"}, now=START + day * DAY)
+        await story.settle()
+        assert await rows(story.store, "SELECT supply_ends_on FROM treatments") == [(str(on(last_day)),)]
+
+
+@pytest.mark.parametrize(("sold", "reported", "last_day"), [(9, 9, 38), (90, 95, 119), (91, 95, 29)])
+async def test_an_earlier_releases_record_has_the_date_sold_of_a_new_one(story, sold, reported, last_day):
+    await story.fill(0, sold_on=str(on(sold)), reported=reported)
+    assert await rows(story.store, "SELECT supply_ends_on FROM treatments") == [(str(on(last_day)),)]
+    await change(story.store, "UPDATE patient_records SET sold_on = NULL")
+    await change(story.store, "UPDATE treatments SET supply_ends_on = began_on")
+    await upgrade(story)
+    assert await rows(story.store, "SELECT supply_ends_on FROM treatments") == [(str(on(last_day)),)]
 
 
 async def test_a_short_supply_needs_no_review_however_late_it_is_sold(story):
@@ -113,6 +133,30 @@ async def test_a_report_covers_only_the_namesake_whom_it_shows(story, opened, pr
     assert await story.list_missed() == [1, 40][: 1 + is_missed]
     assert await count_reviews(story) == (1, not is_missed)
     assert (91 in await story.list_due()) == (opened == "BETH")
+
+
+@on_sqlite
+@pytest.mark.parametrize(
+    ("other", "zip_code", "is_missed"),
+    [
+        (BETH, "06360", True),
+        (BETH, "06103", False),
+        (BETH, "06511", False),
+        (BETH | {"zip": "06103"}, "06103", False),
+        (BETH | ANN, "06360", False),
+    ],
+    ids=["the namesake's", "her own", "neither's", "both's", "maybe her new address"],
+)
+async def test_a_recorded_review_covers_the_patient_unless_its_zip_code_is_a_namesakes(
+    story, other, zip_code, is_missed
+):
+    await story.fill(0, other, prescriber=COLLEAGUE)
+    await story.fill(1, ANN, days_supply=90)
+    await story.fill(40, ANN)
+    facts = dict(zip(("first_name", "last_name", "date_of_birth"), ROBIN, strict=True), gender="F", zip=zip_code)
+    await story.send(ReviewRecorded(reviewer="SAM", patient={"facts": facts}, reviewed_at=story.now))
+    await story.settle()
+    assert await story.list_missed() == [1, 40][: 1 + is_missed]
 
 
 async def treat_both(story):

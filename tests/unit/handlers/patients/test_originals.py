@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from handlers.patients.originals import read_original
+from handlers.patients.originals import read_date_sold, read_original
 from tests.helpers.records import record
 
 PAT = "PAT*******DSP*ROBIN****1 DSP*APT 2*HARTFORD*CT*06103**19800101*F"
@@ -31,3 +31,20 @@ def test_a_record_in_json_is_read() -> None:
     assert [found(field) for field in ("PAT14", "DSP04", "DSP17", "PRE08", "PRE13")] == [
         "HARTFORD", "2", "2026-06-02", "", "HARTFORD",
     ]  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("text", "sold_on"),
+    [
+        ('{"sold_on":"2026-06-11"}', "2026-06-11"),
+        ('{"sold_on" :\n "6\\/11\\/2026"}', "2026-06-11"),
+        ('{"sold_on": 20260611}', "2026-06-11"),
+        ('{"sold_on": null}', ""),
+        ('{"patient": {"address": "\\"sold_on\\": \\"2026-06-11\\""}}', ""),
+        (f"PAT*~DSP{'*' * 17}20260611~PRE*~", "20260611"),
+        (f"PAT*A^*B~DSP{'*' * 17}20260611~PRE*~", "20260611"),
+        ("PAT*~DSP*00~PRE*~", ""),
+    ],
+)
+def test_the_quick_reader_finds_the_same_date_sold(text, sold_on):
+    assert read_date_sold(text) == read_original(text)("DSP17") == sold_on
