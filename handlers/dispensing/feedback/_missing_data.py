@@ -42,12 +42,10 @@ async def find_missing_changes(
     if salvaged is None or salvaged.is_test or not is_asap:
         return {}
     pharmacies = salvaged.pharmacies or [await _infer_pharmacy(context, contact)]
-    numbers = {number for pharmacy in pharmacies for number in pharmacy.numbers if number}
-    register = await load_register_checks(context.tx, numbers, (), today=context.today, programme=context.programme)
+    registrations = await _look_up(context, pharmacies)
 
     missing_by_dispenser: dict[Dispenser | None, MissingData] = defaultdict(dict)
-    for pharmacy in pharmacies:
-        registration = register.source(pharmacy.numbers, declared_type="", sender=context.envelope.sender)
+    for pharmacy, registration in zip(pharmacies, registrations, strict=True):
         if _is_authorized(submission, registration, contact):
             dispenser = registration.known
             stored_under = {*pharmacy.numbers, *list_error_numbers(dispenser)} - {_NO_NUMBER}
@@ -57,6 +55,21 @@ async def find_missing_changes(
         missing = await _find_missing(context, submission, pharmacy, stored_under, is_complete=salvaged.is_complete)
         missing_by_dispenser[dispenser] |= missing
     return missing_by_dispenser
+
+
+async def find_named_dispensers(
+    context: AnyContext, submission: ParsedSubmission, contact: str
+) -> list[Dispenser | None]:
+    """Return each pharmacy that a failed file names, or None if it is not registered or the sender may not report for it."""
+    registrations = await _look_up(context, submission.salvaged.pharmacies) if submission.salvaged else []
+    return [one.known if _is_authorized(submission, one, contact) else None for one in registrations]
+
+
+async def _look_up(context: AnyContext, pharmacies: Sequence[SalvagedPharmacy]) -> list[PharmacyRegistration]:
+    numbers = {number for pharmacy in pharmacies for number in pharmacy.numbers if number}
+    register = await load_register_checks(context.tx, numbers, (), today=context.today, programme=context.programme)
+    sender = context.envelope.sender
+    return [register.source(pharmacy.numbers, declared_type="", sender=sender) for pharmacy in pharmacies]
 
 
 def list_error_numbers(dispenser: Dispenser | None) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from handlers.outcomes import Done
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
 from messages.dispenser import DispenserErrorDismissed, DispenserErrorsClosed, DispenserSenderContactSet, ErrorsOfFile
 from tests.helpers.asap_writer import write_transaction, write_zero_report
-from tests.helpers.databases import change
+from tests.helpers.databases import change, rows
 from tests.helpers.pharmacy_files import NERVE, PHARMACY, as_test, file, hand_in, register
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
 
@@ -59,13 +59,43 @@ async def dismiss(month, contact=CONTACT, **fields):
     )
 
 
-async def register_other(month):
-    await register(month, dea=OTHER_DEA, npi=None, ncpdp=None, contact_email="b@example.org")
+async def register_other(month, **fields):
+    await register(month, dea=OTHER_DEA, npi=None, ncpdp=None, contact_email="b@example.org", **fields)
 
 
 async def fail(month, transaction="C1", sender="vendor"):
     body = cut_off(file(transaction, FIRST, SECOND, created_at=month.now))
     assert (await hand_in(month, body, sender=sender))["verdict"] == "failed"
+
+
+@pytest.mark.parametrize("damage", [cut_off, with_old_version])
+@pytest.mark.parametrize(("pharmacies", "told"), [([PHARMACY], []), ([PHARMACY, OTHER_PHARMACY], ["b@example.org"])])
+async def test_each_pharmacy_in_a_failed_file_is_told_without_any_prescription(month, damage, pharmacies, told):
+    await register_other(month, submitters=("vendor",))
+    body = write_transaction("4.2B", "C1", month.now, [(pharmacy, [FIRST, SECOND]) for pharmacy in pharmacies])
+    await hand_in(month, damage(body), sender="vendor")
+    assert month.sent == [("submission.failed", address) for address in [CONTACT, *told]]
+    emails = await rows(month.store, "SELECT facts FROM outbox WHERE name = 'submission.failed'")
+    assert emails
+    assert not [facts for (facts,) in emails if "7004" in facts or DEA in facts]
+
+
+async def test_the_senders_contact_is_told_too_if_a_failed_file_may_have_other_pharmacies(month):
+    await register_other(month, submitters=("vendor",))
+    support = "support@example.org"
+    await month.send(DispenserSenderContactSet(administrator=ADMINISTRATOR, sender="vendor", contact_email=support))
+    await hand_in(month, file("C1", FIRST), sender="vendor")
+    await hand_in(month, file("C1", SECOND), sender="vendor")
+    assert month.sent == [("submission.failed", CONTACT)]
+    await fail(month, "C2", sender="vendor")
+    assert month.sent == [("submission.failed", CONTACT), ("submission.failed", support)]
+
+
+async def test_a_pharmacy_is_not_told_of_the_failed_file_of_a_sender_that_may_not_report_for_it(month):
+    await register_other(month, submitters=("other",))
+    body = write_transaction("4.2B", "C1", month.now, [(OTHER_PHARMACY, [FIRST]), (PHARMACY, [FIRST, SECOND])])
+    await hand_in(month, cut_off(body), sender="vendor")
+    assert month.sent == [("submission.failed", CONTACT)]
 
 
 @pytest.mark.long

@@ -166,7 +166,7 @@ async def test_a_pharmacy_whose_number_is_invalid_is_reminded(month):
 async def test_the_submitter_who_was_told_of_a_failed_file_is_reminded_too(month):
     await register_other(month)
     await fail_file(month)
-    assert month.sent == [("submission.failed", VENDOR_CONTACT)]
+    assert month.sent == [("submission.failed", CONTACT), ("submission.failed", VENDOR_CONTACT)]
     assert {mail.destination for mail in await month.sweep(june(3), "error_reminders")} == {CONTACT, VENDOR_CONTACT}
 
 

@@ -224,7 +224,9 @@ class Reporting:
 
     def _fail(self, sent: SentMessage, handed: Submission) -> None:
         """Report a failed file, and follow up on its records that are not stored (rules 46 and 47)."""
-        self._report(sent, "submission.failed")
+        is_asap = bool(handed.lines) or not handed.is_broken
+        is_named = is_asap and not self._is_barred(sent.sender, handed.dispenser)
+        self._report(sent, "submission.failed", handed.dispenser if is_named else None)
         if awaited := {(line.prescription, line.filled_on) for line in handed.lines if line.key not in self.records}:
             self.unreported.append(Unreported(sent.sender, handed.dispenser, local_day(sent.at), awaited=awaited))
 

@@ -81,15 +81,14 @@ async def test_rule_47_who_uploads_a_file_gets_its_report_and_reminders(bench: H
     assert bench.sent == [("submission.error_reminder", OWN)]
 
 
-@pytest.mark.parametrize(("closes_in_days", "told"), [(60, []), (-1, [("submission.failed", OTHERS)])])
+@pytest.mark.parametrize("closes_in_days", [60, -1])
 async def test_rule_47_a_pharmacy_s_failed_file_is_not_shown_to_the_sender_s_other_pharmacy(
-    bench: HandlerBench, closes_in_days: int, told: list[tuple[str, str]]
+    bench: HandlerBench, closes_in_days: int
 ) -> None:
-    """A file that names no pharmacy is taken to be from an open one."""
     await register(bench, submitters=("new",))
     await register(bench, dea="AS1234563", npi=None, ncpdp=None, contact_email=OTHERS, submitters=("new",))
     await bench.send(DispenserClosed(dispenser="AB1234563", closed_on=bench.today + timedelta(days=closes_in_days)))
     await hand_in(bench, file("T1", dispensing("1"), dispensing("2"))[:-40], sender="new")
-    assert bench.sent == told
+    assert bench.sent == [("submission.failed", OWN)]
     await bench.sweep(bench.today + timedelta(days=1), "error_reminders")
     assert bench.sent == [("submission.error_reminder", OWN)]
