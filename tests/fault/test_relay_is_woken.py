@@ -12,7 +12,7 @@ from workers.startup.process import Process
 def relay_without_poll(roles):
     serve = Process.serve
 
-    def serve_on_call(process, name, run_once, *, on_new_work=False, poll_seconds=1.0):
+    def serve_on_call(process, name, run_once, *, on_new_work=False, when_due=None, poll_seconds=1.0):
         serve(process, name, run_once, on_new_work=on_new_work, poll_seconds=3600 if on_new_work else poll_seconds)
 
     Process.serve = serve_on_call

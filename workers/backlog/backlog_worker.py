@@ -42,7 +42,9 @@ async def process_backlog(
     Raises:
         StoreUnusable: the database is damaged.
     """
-    serve = partial(run_until_stopped, stopping=stopping, failures=failures, wake_signal=has_work)
+    serve = partial(
+        run_until_stopped, stopping=stopping, failures=failures, wake_signal=has_work, due_signal=batches.due_signal
+    )
     main_loop = serve(f"backlog of {batches.queue}", run_batch)
     overtaking_loop = serve(f"small turns of {batches.queue}", batches.run_small_batch)
     await run_together(main_loop, overtaking_loop)

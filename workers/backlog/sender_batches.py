@@ -51,6 +51,8 @@ class SenderBatches:
     """Set while the process stops, or an operator has paused the queue."""
     large_job: AbstractAsyncContextManager[None] = field(default_factory=nullcontext, kw_only=True)
     """Entered for a large batch, before its time limit begins."""
+    due_signal: WakeSignal | None = field(default=None, kw_only=True)
+    """Is sent while the backlog has messages. Without it, the backlog is polled every second."""
     progress: Progress = field(default_factory=Progress, init=False)
     _may_be_overtaken: bool = field(default=False, init=False)
     """Whether a large batch is running, beside which small ones may run."""

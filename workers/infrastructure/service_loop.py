@@ -24,6 +24,7 @@ from workers.infrastructure.logs import list_frames
 log = structlog.get_logger("pmp.failures")
 
 _PAUSE_SECONDS_MAX = 300.0
+_REST_SECONDS = 60.0
 
 
 @dataclass(slots=True)
@@ -111,20 +112,24 @@ async def run_until_stopped(
     stopping: asyncio.Event,
     failures: FailureTracker,
     wake_signal: WakeSignal | None = None,
+    due_signal: WakeSignal | None = None,
     poll_seconds: float = 1.0,
 ) -> None:
     """Call a function again and again until the process stops.
 
     The function returns how much work it found. After 0 the loop waits for the signal or until the poll time is over.
+    A ``due_signal`` is sent every second while the loop has work. With one, the loop itself polls only once a minute.
 
     Raises:
         Misconfigured: trying again cannot help. After any other error the loop waits and tries again.
     """
     woken = wake_signal.subscribe() if wake_signal else asyncio.Event()
+    is_due = due_signal.subscribe() if due_signal else asyncio.Event()
     component = AlertKey(alert=COMPONENT_FAILS, subject=f"service {name}", machine=failures.machine).text
     transient_errors = 0
     while not stopping.is_set():
         woken.clear()
+        is_due.clear()
         try:
             work_count = await run_once()
             await failures.clear(component)
@@ -139,7 +144,7 @@ async def run_until_stopped(
         else:
             transient_errors = 0
             if not work_count:
-                await wait_for_any(stopping, woken, seconds=poll_seconds)
+                await wait_for_any(stopping, woken, is_due, seconds=_REST_SECONDS if due_signal else poll_seconds)
 
 
 async def run_together(*parts: Coroutine[None, None, None]) -> None:

@@ -70,6 +70,11 @@ class ChangeRecordWriter(Journal):
         return self.is_on is not False
 
     @property
+    def position(self) -> WriterPosition:
+        """Return how far this process has followed the journal."""
+        return self._position
+
+    @property
     def _sealer(self) -> RecordSealer:
         return RecordSealer(self.keys, self.clock, self._position)
 

@@ -55,6 +55,7 @@ class BulkWork:
             process.watchdog,
             large_job=self._large_job_lock,
             machine=process.failures.machine,
+            backlog_signal=process.due_work.signals["backlog"],
         )
         backlog_worker = BacklogWorker(builder.turns(RECORDS_QUEUE), process.failures)
         self.consumers = [*builder.bulk(), backlog_worker]
@@ -72,7 +73,8 @@ class BulkWork:
         """Start the retries and the scheduler's services. ``Process.begin`` starts the consumers."""
         process = self._process
         if self._retries is not None:
-            process.serve("waiting_files", process.pauses.unless_paused("waiting", self._retries.run_once))
+            retry_files = process.pauses.unless_paused("waiting", self._retries.run_once)
+            process.serve("waiting_files", retry_files, when_due="deferred")
         if "scheduler" in self._roles:
             self._start_scheduler_services()
 
@@ -93,7 +95,7 @@ class BulkWork:
         )
         process.start(scheduler.run(process.stopping))
         with long_reads():  # The tasks that start in this block count as long readers.
-            process.serve("treatments", projection.run_once, on_new_work=True)
+            process.serve("treatments", projection.run_once, on_new_work=True, when_due="projection")
             process.serve("proof", integrity_check.run_once, poll_seconds=60.0)
 
     async def until_ready(self) -> None:

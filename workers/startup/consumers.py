@@ -26,7 +26,7 @@ from workers.consumer.quarantine import Quarantine, to_deliveries
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.consumer.slow_requests import QUEUES_WITH_SLOW_REQUESTS, is_slow_request
 from workers.infrastructure.process import Watchdog
-from workers.infrastructure.service_loop import FailureTracker
+from workers.infrastructure.service_loop import FailureTracker, WakeSignal
 from workers.settings import Settings
 
 RECORDS_QUEUE = "pmp.dispensation"
@@ -83,6 +83,8 @@ class ConsumerBuilder:
     """A lock that is held for each large file and each batch of an import."""
     machine: str | None = None
     """The name under which failures are stored, if it is not this process's own."""
+    backlog_signal: WakeSignal | None = None
+    """Is sent while the backlog has messages."""
     _quarantine: Quarantine = field(init=False)
     """Wraps the processor, and isolates a message that may have crashed a worker."""
     _failures: FailureTracker = field(init=False)
@@ -126,6 +128,7 @@ class ConsumerBuilder:
             messages_max=self._build_settings(queue).batch_max,
             lease_seconds=lease_seconds,
             large_job=self.large_job,
+            due_signal=self.backlog_signal,
         )
 
     def build_submission_consumer(
