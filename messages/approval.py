@@ -195,7 +195,7 @@ class ApprovalFollowedUp(Message):
 class ApprovalTrainingCompleted(FromAdministrator):
     """Records that an applicant or user has completed the 30-minute in-person training (rule 8)."""
 
-    refusals = codes("already_trained", "in_the_future")
+    refusals = codes("already_trained", "in_the_future", "not_valid")
     events = publishes("approval.training_completed")
 
     trained_on: Day

@@ -18,6 +18,9 @@ from messages.approval import ApprovalAdminAuthorised, ApprovalAgencyListReceive
 from store.accounts import accounts
 from store.registration import agencies, registrations
 
+_TRAINING_AGE_MAX_YEARS = 20
+"""An older date is a typing error, and a recorded training cannot be corrected."""
+
 
 @handles(ApprovalAgencyListReceived)
 async def store_agency_list(context: HandlerContext[ApprovalAgencyListReceived]) -> Done:
@@ -53,6 +56,9 @@ async def complete_training(context: HandlerContext[ApprovalTrainingCompleted]) 
     registration = await load_for_step(context, step="training_completed")
     if message.trained_on > context.today:
         raise Refuse("in_the_future", "The training completion date cannot be in the future.", field="trained_on")
+    if message.trained_on.year < context.today.year - _TRAINING_AGE_MAX_YEARS:
+        text = f"Enter a training date within the past {_TRAINING_AGE_MAX_YEARS} years. Check the year."
+        raise Refuse("not_valid", text, field="trained_on")
     is_new = await agencies.record_training(
         context.tx, registration_id, trained_on=message.trained_on, by=message.administrator, now=context.now
     )

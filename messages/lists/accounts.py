@@ -136,6 +136,13 @@ class AccountCase(Shown):
     is_continued: bool
 
 
+class AcceptedTerms(Shown):
+    """A version of the terms of use that the user has accepted."""
+
+    version: str
+    accepted_at: Moment
+
+
 class ListedAccount(Shown):
     """An account with its profile, its status and its latest changes, newest first.
 
@@ -178,6 +185,10 @@ class ListedAccount(Shown):
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None
     ncpdp: str | None = None
+    agency_name: str | None = None
+    badge_number: str | None = None
+    accepted_terms: tuple[AcceptedTerms, ...] | None = None
+    """Only a single account has these, oldest first."""
     last_used_on: Day | None = None
     is_limited: bool | None = None
     """Whether the missing training limits the user's access. Absent if no training is missing."""

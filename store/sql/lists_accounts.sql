@@ -86,6 +86,13 @@ WHERE is_removed = 0 AND f.account_id = :account_id AND NOT EXISTS (SELECT 1 FRO
     WHERE held.account_id = f.account_id AND held.credential = 'dea' AND held.number_key = f.number_key)
 ORDER BY credential, is_further, number
 
+-- name: accepted_terms
+SELECT version, accepted_at FROM terms_acceptances WHERE account_id = :account_id
+
+-- name: training
+SELECT 'training' AS what, '' AS ground, recorded_by AS "by", NULL AS reason, recorded_at AS "at" FROM trainings
+WHERE registration_id = :account_id
+
 -- name: changes
 SELECT what, ground, actor AS "by", reason, changed_at AS "at" FROM account_history
 WHERE account_id = :account_id ORDER BY no DESC LIMIT :most

@@ -138,3 +138,10 @@ async def test_the_report_begins_with_its_subject_and_says_who_else_was_named(po
     assert (table.count("Private pay"), table.count("Tina Oak")) == (2, 1)
     assert f"{written_on:%b} {written_on.day}, {written_on.year}" in table
     assert ("named Tina Oak as the prescriber" in table) is has_account
+
+
+async def test_a_future_end_date_is_shown_at_its_own_field(portal):
+    doctor = await (await portal.browser(await portal.person())).open("/activity")
+    dates = {"Report start date": portal.today, "Report end date": portal.today + timedelta(days=1)}
+    await doctor.press("View prescriptions", dates)
+    assert doctor.error_at("Report end date").endswith("The end date cannot be in the future.")

@@ -103,6 +103,7 @@ async def test_a_veterinarian_is_added_reports_and_loses_access_when_removed(por
     assert "Pharmacy contacts (web portal) Submitter account “vet-sftp”" in browser.text
     assert (await nurse.open("/reports")).status == 403
 
+    assert "vet-sftp" in (await browser.open("/admin/pharmacies/new")).text
     await (await browser.open("/admin/pharmacies/new")).press("Add pharmacy", VET | {"DEA number": dea})
     assert browser.error_at("DEA number").startswith("This DEA number is already on file for another pharmacy")
     for words, is_found in (("elan clinic", True), (dea.lower(), True), ("vet@", True), ("elan drugs", False)):

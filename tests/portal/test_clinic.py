@@ -336,3 +336,13 @@ async def test_the_holder_of_a_link_has_a_to_do_page(portal, doctor):
     )
     await browser.open("/to-do")
     assert (browser.title, "could not check" in browser.text) == ("Tasks", False)
+
+
+async def test_supervisors_with_one_name_are_told_apart_by_their_addresses(portal):
+    first, second = [await portal.person(first_name="Ann", last_name="Lee") for _ in range(2)]
+    delegate = await portal.person(DELEGATE, supervisor=first)
+    browser = await portal.browser(delegate)
+    assert first.email not in (await browser.open("/search")).text
+    await portal.does(DelegateLinked, delegate=delegate.email, supervisor=second.email, by="supervisor")
+    await browser.open("/search")
+    assert all(f"Ann Lee ({one.email})" in browser.text for one in (first, second))

@@ -34,8 +34,8 @@ async def test_the_page_shows_stored_figures_and_hides_small_ones(tmp_path):
             await scheduler.run_sweep(sweeps()["quarter_figures"], portal.today)
 
         await admin.open("/admin/figures")
-        assert admin.text.count("Not yet") == 5
-        assert "Patients receiving opioids 12 Hidden No data No data" in admin.text
+        assert admin.text.partition("Last calculated")[2].count("Not yet") == 5
+        assert "Patients receiving opioids 12 Hidden No data Not yet calculated" in admin.text
         assert not re.search(f"<title>{before}: [1-9]", admin.response.text), "only zeros have a dot"
         download = await admin.client.get(f"/admin/figures/{before}")
         assert "opioid_patients,hidden,0" in download.text.splitlines()

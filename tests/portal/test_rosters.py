@@ -65,3 +65,12 @@ async def test_adding_a_known_agency_does_not_replace_its_roster(portal):
     assert "already has a roster" in (await admin.press("Save roster", answers)).error_at("Agency name")
     assert "kim@example.org" in admin.value("Roster members")
     assert "current roster" not in (await admin.open(f"/admin/accounts/{officer.id}")).text
+
+
+async def test_an_officers_account_shows_the_agency_badge_and_accepted_terms(portal):
+    officer = await portal.person(OFFICER)
+    admin = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin/accounts/{officer.id}")
+    own = await (await portal.browser(officer)).open("/account")
+    for page in (admin, own):
+        assert f"Agency {officer.form['agency_name']} Badge number {officer.form['badge_number']}" in page.text
+        assert ", accepted on " in page.text

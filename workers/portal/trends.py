@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from decimal import Decimal
 from itertools import pairwise
-from typing import Final, NamedTuple
+from typing import Final, Literal, NamedTuple
 
 from messages.lists.figures import ListedMeasure, ListedQuarter
 
@@ -40,7 +40,7 @@ class Trend(NamedTuple):
 def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Trend:
     """Return the chart of a measure for all patients."""
     # ``quarter.all`` maps each measure's name to its cell for all patients, as opposed to Medicaid patients.
-    cells = [(quarter.all or {}).get(measure.name) for quarter in quarters]
+    cells = [get_cell(quarter, "all", measure) for quarter in quarters]
     values = [_parse_number(cell) for cell in cells]
     scale_max = Decimal(100) if measure.unit == "percent" else max(filter(None, values), default=Decimal(1))
     points = []
@@ -53,6 +53,14 @@ def build_trend(measure: ListedMeasure, quarters: Sequence[ListedQuarter]) -> Tr
         points.append(Point(quarter.quarter, format_measure(cell, measure), x, y))
     lines = [(start, end) for start, end in pairwise(points) if start.y is not None and end.y is not None]
     return Trend(measure, format_measure(str(scale_max), measure), points, lines)
+
+
+def get_cell(quarter: ListedQuarter, column: Literal["all", "medicaid"], measure: ListedMeasure) -> str | None:
+    """Return a measure's value in a quarter, or why it is missing. Return None if the quarter has no data for it."""
+    cells = quarter.all if column == "all" else quarter.medicaid
+    if cells is None:
+        return None if quarter.computed_at else "not yet calculated"
+    return cells.get(measure.name)
 
 
 def format_measure(cell: str | None, measure: ListedMeasure) -> str:

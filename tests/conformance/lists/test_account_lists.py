@@ -70,6 +70,7 @@ async def test_an_account_shows_its_causes_credentials_training_and_changes(offi
     assert ("reinstated" in ada.decisions, "reinstated" in bo.decisions) == (True, False)
     assert [one.status for one in (*ada.credentials, *bo.credentials)] == ["unknown", "lapsed"]
     assert (kim.needs_training, kim.trained_on, bo.needs_training) == (True, date(2026, 1, 5), False)
+    assert [(one.what, one.by) for one in kim.changes] == [("training", ADMINISTRATOR)]
 
 
 async def test_users_see_only_their_own_account_and_administrators_learn_of_a_change(office):

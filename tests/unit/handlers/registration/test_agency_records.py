@@ -153,7 +153,7 @@ async def test_rule_8_wrong_lists_are_refused(bench: HandlerBench) -> None:
     ("training", "code"),
     [
         (_training(on=date(2026, 6, 16)), "in_the_future"), (_training(by="x@example.org"), "not_an_administrator"),
-        (_training(by=JO), "own_registration"),
+        (_training(by=JO), "own_registration"), (_training(on=date(1926, 6, 10)), "not_valid"),
     ],
 )  # fmt: skip
 async def test_rule_8_only_an_administrator_records_a_training(

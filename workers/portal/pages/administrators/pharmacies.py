@@ -96,7 +96,8 @@ class _AddressesField(Text):
         return [(self.name, "\n".join(value))]
 
 
-def _build_number_field(name: str, label: str, advice: str) -> Text:
+def _build_number_field(name: str, label: str, shape: str) -> Text:
+    advice = f"Check the {label} for a typing error. It has {shape}, and its check digit must be correct."
     taken = f"This {label} is already on file for another pharmacy. You can search for it on the Pharmacies page."
     errors = dict.fromkeys(("not_valid", "too_short", "too_long"), advice) | {"number_taken": taken}
     return Text(name, label, is_optional=True, is_short=True, errors=errors)
@@ -126,11 +127,9 @@ _NOT_A_PROGRAM_FIELD: Final = Checkbox(
 _DETAIL_FIELDS: Final[Sequence[Field | Group]] = (
     Group(
         "Identifiers (enter at least one)",
-        _build_number_field(
-            "dea", "DEA number", "Check the DEA number. It must be 2 letters and 7 digits, such as AB1234563."
-        ),
-        _build_number_field("npi", "NPI", "Check the NPI. It must be 10 digits, such as 1234567893."),
-        _build_number_field("ncpdp", "NCPDP number", "Check the NCPDP number. It must be 7 digits, such as 0700004."),
+        _build_number_field("dea", "DEA number", "2 letters and 7 digits, such as AB1234563"),
+        _build_number_field("npi", "NPI", "10 digits, such as 1234567893"),
+        _build_number_field("ncpdp", "NCPDP number", "7 digits, such as 0700004"),
     ),
     Group(
         "Contacts",

@@ -11,7 +11,7 @@ from starlette.responses import Response
 from messages.lists.figures import ListedFigures
 from workers.portal.request_context import RequestContext
 from workers.portal.routing import page
-from workers.portal.trends import build_trend, format_measure
+from workers.portal.trends import build_trend, format_measure, get_cell
 
 _NOTE_WORDING: Final = {
     "long_acting_new and multiple_providers": "the counts of opioid-naive patients and of patients with multiple providers",
@@ -35,6 +35,7 @@ async def show_statistics(context: RequestContext) -> Response:
         "Statistics",
         listed=statistics,
         trends=trends,
+        get_cell=get_cell,
         figure_text=format_measure,
         notes_text=_format_notes,
     )

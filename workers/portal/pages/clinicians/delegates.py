@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from typing import Final
 
 from starlette.exceptions import HTTPException
@@ -36,13 +37,16 @@ async def load_delegate_links(context: RequestContext) -> list[DelegateLink]:
 
 
 async def load_supervisor_names(context: RequestContext) -> dict[str, str]:
-    """Return the names of those for whom the user can act now, by their IDs. Only a delegate has any."""
+    """Return the names of those for whom the user can act now, by their IDs. Namesakes get their email addresses."""
     links = await load_delegate_links(context) if "delegate" in context.user.rights else []
     supervisors = [
         link.supervisor for link in links if link.state == "approved" and link.supervisor_standing == "active"
     ]
     supervisors.sort(key=lambda supervisor: supervisor.name)
-    return {supervisor.id: supervisor.name for supervisor in supervisors}
+    name_counts = Counter(supervisor.name.casefold() for supervisor in supervisors)
+    return {
+        one.id: f"{one.name} ({one.email})" if name_counts[one.name.casefold()] > 1 else one.name for one in supervisors
+    }
 
 
 def render_no_supervisor(context: RequestContext) -> Response:

@@ -191,6 +191,8 @@ def read_period(context: RequestContext, form: Form, last_day: date | None = Non
         if last is not None:
             form.fail("Enter a start date, or leave both dates blank.", "period")
         return None
+    if last is not None and last > context.today:  # The back end's reply would not say which of the two dates is wrong.
+        form.fail("The end date cannot be in the future.", "until")
     last = last or last_day or context.today
     if last < first:
         form.fail("The start date cannot be after the end date.", "period")
