@@ -13,6 +13,7 @@ from typing import Literal, cast
 from pydantic import JsonValue
 
 from messages.answer import Status, status_of
+from messages.asap.severities import CHECKS
 from messages.asap.validation_errors import Fault, UnlistedFaults
 
 Form = Literal["records", "zero_report", "test", "void", "failed"]
@@ -159,6 +160,11 @@ _VOID_TEXTS: Mapping[Status, str] = MappingProxyType(
         "refused": "No records were voided. See the listed errors for details.",
     }
 )
+
+
+def is_void_of_rejected(message: str) -> bool:
+    """Return whether a fault is about a void that follows a rejected record. A fault does not name its check's variant."""
+    return CHECKS["R29.rejected"].what_to_do in message
 
 
 def _summarize_counts(noun: str, total: int, in_error: int) -> str:

@@ -105,6 +105,26 @@ async def test_a_health_record_system_gets_the_history(doctor: Client, site: Sub
     assert described.status == 200
 
 
+@pytest.mark.parametrize("last_name", ["Juniper", "Zweig"], ids=["report", "no fills"])
+async def test_a_rejected_record_makes_the_history_incomplete(
+    doctor: Client, site: SubprocessSite, last_name: str
+) -> None:
+    patient = {"first_name": "CASEY", "last_name": last_name.upper(), "date_of_birth": "1975-04-28"}
+    for payment_type, status in [("77", "refused"), ("01", "accepted")]:
+        body = record(
+            "702", filled_on=factory.now().date() - timedelta(days=1), patient=patient, payment_type=payment_type
+        )
+        async with Publisher(site.amqp_url, app_id="pharmacy") as pharmacy:
+            message = DispensationRecordSubmitted.model_validate(body, strict=False)
+            assert (await pharmacy.ask(message, timeout_seconds=20)).status == status
+        reply = await doctor.send(ASK, EXAMPLE.replace("Juniper", last_name).encode())
+        Parameters.model_validate(reply.body)
+        issues = reply.body["parameter"][-1]["resource"]["issue"]
+        warnings = [(one["severity"], one["code"]) for one in issues if "awaiting correction" in json.dumps(one)]
+        assert warnings == ([("warning", "incomplete")] if status == "refused" else [])
+        assert "no-data" not in json.dumps(issues)
+
+
 async def test_a_number_that_two_accounts_have_gets_no_history(doctor: Client, site: SubprocessSite) -> None:
     """Earlier releases approved such pairs."""
     async with factory.open_store(site.settings()) as store:

@@ -19,8 +19,9 @@ from messages.history import HistoryPersonChosen, HistoryRequested, HistoryReque
 from messages.session import SessionChecked, SessionEnded, SessionLaunched, session_hash
 from tests.portal.ehr import SECRET, key, mock_ehr, patient, practitioner
 from tests.portal.in_process import portal_in
-from tests.portal.patients import BORN_ON, fills
+from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, made_up
+from tests.portal.pharmacies import pharmacy, upload
 from tests.unit.workers.cli.conftest import pmp, site
 from workers.local.site_settings import with_portal
 from workers.portal.app import portal_app
@@ -511,3 +512,16 @@ async def test_a_failed_launch_logs_its_cause_without_tokens_or_patient_data(cli
         assert cause in reason
         assert ("did not grant" in reason) == cause.startswith("scopes")
         assert [text for text in ("Aspen", "access-", "eyJ", SECRET) if text in reason] == []
+
+
+@pytest.mark.parametrize("last_name", ["Aspen", "Larch"], ids=["report", "no fills"])
+async def test_the_chart_and_the_search_warn_of_a_rejected_record(clinic, last_name):
+    own = await pharmacy(clinic.portal, email=(contact := await clinic.portal.person("Pharmacist")).email)
+    uploader, doctor = await clinic.portal.browser(contact), await clinic.portal.browser(clinic.doctor)
+    person = {"PAT07": last_name.upper(), "PAT08": "SAM", "PAT18": f"{BORN_ON:%Y%m%d}"}
+    for transaction, payment_type, is_expected in [("1", "", True), ("2", "01", False)]:
+        await upload(uploader, own.file(transaction, own.record("7", DSP16=payment_type, **person)))
+        await clinic.portal.catch_up()
+        await doctor.open("/search")
+        for page in (await doctor.press("Search", asking("Sam", last_name)), await clinic.launch(patient(last_name))):
+            assert ("is awaiting correction" in page.text) == is_expected

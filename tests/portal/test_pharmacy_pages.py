@@ -34,6 +34,16 @@ async def test_each_faulty_record_says_what_to_correct(portal):
     assert "smaller file" not in browser.text
 
 
+async def test_the_card_of_a_rejected_record_mentions_its_void(portal):
+    own, browser = await contact(portal)
+    await upload(browser, own.file("1", own.record("7", DSP16=""), own.record("7", "02")))
+    assert "Warnings to review" not in browser.text
+    for page in (browser.text, (await browser.open("/reports")).text):
+        assert "If the fill was not dispensed, do not resubmit that record." in page
+    await upload(browser, own.file("2", own.record("7", "02")))
+    assert "Mark as not dispensed" not in (await browser.open("/reports")).text
+
+
 async def test_errors_beyond_the_reports_limit_are_explained_in_general(tmp_path):
     async with portal_in(tmp_path, programme={"faults_listed_max": 1}) as portal:
         own, browser = await contact(portal)

@@ -9,8 +9,8 @@ This module groups the records by fill and loads what is stored. ``_stored_fill.
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Container, Iterable, Iterator, Sequence
-from typing import NamedTuple
+from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from typing import Any, NamedTuple
 
 from handlers.dispensing.checks._stored_fill import (
     StoredFill,
@@ -95,12 +95,11 @@ async def _compare_page(
     doubtful = [sent for sent in sent_fills if not _is_plainly_in_effect(sent, stored[sent[0].content.identity])]
     histories = await stored_fills.load_histories(tx, _select_for_history(doubtful, stored))
     void_seqs = {version.seq for history in histories.values() for version in history if not version.is_active}
-    reports = await submissions.load_reports(tx, void_seqs) if void_seqs else {}
-    file_voids = {seq for seq, report in reports.items() if report["verdict"] == "void"}
+    void_reports = await submissions.load_reports(tx, void_seqs) if void_seqs else {}
     differences: Differences = {}
     for sent in doubtful:
         differences.update(_compare_outdated(sent, stored, outdated))
-        differences.update(_compare_fill(sent, stored, histories, file_voids))
+        differences.update(_compare_fill(sent, stored, histories, void_reports))
     return differences
 
 
@@ -143,7 +142,10 @@ def _compare_outdated(
 
 
 def _compare_fill(
-    sent: Sequence[SentRecord], stored: VersionsByKey, histories: VersionsByKey, file_voids: Container[int]
+    sent: Sequence[SentRecord],
+    stored: VersionsByKey,
+    histories: VersionsByKey,
+    void_reports: Mapping[int, Mapping[str, Any]],
 ) -> Iterator[tuple[SentRecord, Finding]]:
     """Yield the differences of one fill. A step is one of the submission's records about a part of that fill."""
     steps_by_part = defaultdict(list)
@@ -153,7 +155,7 @@ def _compare_fill(
     wanted_keys = {key for key, status in last_statuses.items() if status != "void"}
     wanted_parts = {part for part, steps in steps_by_part.items() if steps[-1].status != "void"}
     for steps in steps_by_part.values():
-        fill = StoredFill(stored[steps[-1].content.identity], histories, wanted_keys, wanted_parts, file_voids)
+        fill = StoredFill(stored[steps[-1].content.identity], histories, wanted_keys, wanted_parts, void_reports)
         for record, finding in _compare_steps(steps, fill):
             if finding is not None:
                 yield record, finding

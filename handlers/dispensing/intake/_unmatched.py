@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from handlers.context import AnyContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.comparison import SentRecord
-from handlers.dispensing.checks.register_checks import UNKNOWN_VOIDED, get_unknown_revision_finding
+from handlers.dispensing.checks.register_checks import REJECTED_VOIDED, UNKNOWN_VOIDED, get_unknown_revision_finding
 from messages.asap.severities import CheckRules
 from store.dispensing.correctable_errors import ArrivedRecord, find_first_report_days
 from store.dispensing.record_steps import StepResult
@@ -24,6 +24,8 @@ async def report_unmatched(
 ) -> None:
     """Add a fault to the status report for each unmatched record, and update ``checked.unmatched_counts``."""
     last_void_lines = {record.content.identity: record.line for record, _ in results if record.status == "void"}
+    rejected_lines = {(error.key, error.awaited.quantity): error.line for error in checked.errors}
+    last_lines = {record.content.identity: record.line for record, _ in results}
     to_count = []
     for record, result in results:
         if record.status == "new" or not _is_unmatched(result):
@@ -33,6 +35,9 @@ async def report_unmatched(
         if is_repetition and is_stored_as_new:
             continue  # A revision is repeated together with its void, which removes it again.
         finding = UNKNOWN_VOIDED if record.status == "void" else get_unknown_revision_finding(record.content)
+        rejected_line = rejected_lines.get((correction_key(record.content), record.content.quantity), record.line)
+        if record.status == "void" and rejected_line < record.line == last_lines[record.content.identity]:
+            finding = REJECTED_VOIDED
         checked.note_unknown(record.pharmacy, finding, record.content, record.line)
         if not is_repetition and rules.severity(finding.check) != "off":
             to_count.append(record)

@@ -6,9 +6,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import date
+from itertools import filterfalse
 from typing import Final
 
 from messages.asap.form_messages import format_form_error
+from messages.asap.report import is_void_of_rejected
 from messages.list import OpenError, Submission
 from messages.problems import problems
 from messages.results import ReportedFault, SubmissionReport
@@ -79,9 +81,13 @@ def describe_report(report: SubmissionReport) -> Outcome:
     # ``verdict`` equals ``status`` if there are records. Otherwise it is the type of submission, which hides a failure.
     is_partial = report.status != "accepted" and report.verdict in ("zero_report", "void")
     tag, tone, title = _OUTCOMES[report.status if is_partial else report.verdict]
-    errors = _group_corrections(fault for fault in report.faults if fault.severity != "warning")
-    warnings = _group_corrections(fault for fault in report.faults if fault.severity == "warning")
+    errors = _group_corrections(filter(_belongs_to_error, report.faults))
+    warnings = _group_corrections(filterfalse(_belongs_to_error, report.faults))
     return Outcome(report, tag=tag, tone=tone, title=title, errors=errors, warnings=warnings)
+
+
+def _belongs_to_error(fault: ReportedFault) -> bool:
+    return fault.severity != "warning" or is_void_of_rejected(fault.message)
 
 
 def _group_corrections(faults: Iterable[ReportedFault]) -> Sequence[Correction]:

@@ -1,0 +1,62 @@
+"""The caution about a rejected record survives a second worker, a resent file and a failover (rules 47, 93)."""
+
+from datetime import timedelta
+
+import pytest
+
+from handlers.dispensing.feedback.waiting_reports import find_by_patient, find_by_prescription
+from handlers.patients.keys import Person
+from tests.helpers.databases import rows
+from tests.helpers.pharmacy_files import dispensing, file
+from workers import factory
+
+NAMES = ("ANN", "BEA", "CY", "DI")
+KEY = "dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill"
+
+
+def record(name, status="00", **fields):
+    return dispensing(name, status, PAT08=name, **fields)
+
+
+async def list_warned(worker):
+    """Each patient has her name as her prescription number, but only Di's is on file."""
+    fills = await rows(worker.store, f"SELECT {KEY} FROM dispensations WHERE prescription_number = 'DI'")
+
+    async def find(tx):
+        patients = [Person("EXAMPLE", name, "1980-01-01", "F", "06103") for name in NAMES]
+        return [*await find_by_patient(tx, patients), *await find_by_prescription(tx, fills)]
+
+    return sorted({fill.prescription_number for fill in await worker.store.read(find)})
+
+
+@pytest.mark.parametrize("has_later_work", [False, True])
+async def test_a_recovery_brings_back_the_open_errors_with_their_patients(any_primary, has_later_work):
+    primary = any_primary
+    pharmacy = {"dea": "AB1234563", "name": "EXAMPLE", "dispenser_kind": "pharmacy", "contact_email": "rx@example.org"}
+    assert await primary.send("dispenser.registered", "pharmacy", submitters=[primary.site.user], **pharmacy) == "done"
+    began_at = factory.now() - timedelta(hours=1)
+
+    async def submit(worker, message_id, minute, *records):
+        body = file(f"FILE{minute}", *records, created_at=began_at + timedelta(minutes=minute), version="5.0")
+        await worker.send("dispensation.file_submitted", message_id, body)
+
+    first = record("ANN", DSP16=""), record("DI"), record("DI", "01", DSP09="28")
+    second_worker = await primary.another()
+    await submit(primary, "before", 1, *first)
+    await submit(second_worker, "resent", 1, *first)
+    await second_worker.connections.aclose()
+    standby = await primary.standby()
+    lost = record("ANN"), record("BEA", DSP16=""), record("CY", DSP16=""), record("DI", "02", DSP09="28")
+    await submit(primary, "lost", 2, *lost)
+    assert (await list_warned(primary), await list_warned(standby)) == (["BEA", "CY", "DI"], ["ANN"])
+    if has_later_work:  # The correction then arrives before the record that it corrects.
+        await submit(standby, "later", 3, record("CY"))
+
+    assert await standby.recover() == {}
+
+    assert await list_warned(standby) == (["BEA", "DI"] if has_later_work else ["BEA", "CY", "DI"])
+    await submit(standby, "corrected", 4, record("BEA"), record("CY"), record("DI", "02"))
+    assert await list_warned(standby) == []
+    await standby.writer.flush()
+    code, out = await standby.site.pmp("prove")
+    assert code == 0, out
