@@ -30,7 +30,7 @@ from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
 from messages.lists.today import TodaySection
 from messages.message import Day, Email, Line, Message, Moment, OrBlank, Reference, ShortLine, codes, person
-from messages.registration import Applicant
+from messages.registration import Applicant, FilePart, PartNumber
 from messages.rights import allow
 from messages.values.formats import Format
 
@@ -43,6 +43,7 @@ __all__ = [
     "EndedLink",
     "Item",
     "LinkedPerson",
+    "ListDocumentRequested",
     "ListName",
     "ListPage",
     "ListRequested",
@@ -104,6 +105,33 @@ Mark = Annotated[
     Format(r"^[\x20-\x7e]+$", "must be a value from an earlier page, in printable ASCII"),
 ]
 """A page cursor (the ``next`` value of the previous page), or a row's ID."""
+
+
+class ListDocumentRequested(Message):
+    """Requests one part of a registration document's file, for the applicant or for an administrator (rules 4 and 62).
+
+    Start with part 0, and continue until ``is_last`` is true. The reply is encrypted to ``answer_key``.
+    """
+
+    about = "registration_id"
+    rights = allow(administrator="administrator", registration_id="applicant_or_user")
+    refusals = codes(
+        "account_not_active",
+        "document_unknown",
+        "not_an_administrator",
+        "not_valid",
+        file_unavailable=(
+            "The database does not have this part of the document's file, or cannot decrypt it.",
+            "Check `is_stored` and `location` in the registration. If the file is stored, ask the operator to run `pmp prove`.",
+        ),
+    )
+    returns = FilePart
+
+    registration_id: Reference
+    document_id: Annotated[Reference, Field(description="The ID that was sent in `registration.document_received`.")]
+    part: PartNumber
+    administrator: Email | None = None
+    answer_key: AnswerKey
 
 
 class ListRequested(Message):
@@ -335,7 +363,7 @@ class ConductCase(Shown):
 class ListedDocument(Shown):
     """A document of a registration. ``location`` is the portal's own reference (rule 62).
 
-    ``document`` is its type, and ``lacks`` lists its deficiencies.
+    ``document`` is its type, and ``lacks`` lists its deficiencies. If ``is_stored`` is true, the database has its file.
     """
 
     document_id: str
@@ -348,6 +376,7 @@ class ListedDocument(Shown):
     lacks: tuple[str, ...]
     received_at: Moment
     added_by: str | None = None
+    is_stored: bool = False
 
 
 class Question(Shown):

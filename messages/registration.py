@@ -5,9 +5,9 @@ Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are def
 
 from __future__ import annotations
 
-from typing import Annotated, Literal
+from typing import Annotated, Final, Literal
 
-from pydantic import AfterValidator, Field, StringConstraints, model_validator
+from pydantic import AfterValidator, ConfigDict, Field, StringConstraints, model_validator
 
 from messages.message import (
     AnyDay,
@@ -20,6 +20,7 @@ from messages.message import (
     Part,
     Prose,
     Reference,
+    Result,
     Sealed,
     ShortLine,
     codes,
@@ -34,11 +35,15 @@ __all__ = [
     "Applicant",
     "Consent",
     "DocumentName",
+    "FilePart",
     "Form",
     "FromApplicant",
     "MediaType",
+    "MissingFiles",
     "RegistrationDocumentReceived",
     "RegistrationEmailVerified",
+    "RegistrationFileUploaded",
+    "RegistrationFilesChecked",
     "RegistrationFormChecked",
     "RegistrationInformationSupplied",
     "RegistrationSubmitted",
@@ -58,6 +63,16 @@ MediaType = Annotated[
     Format(r"^[a-z0-9.+-]+/[a-z0-9.+-]+$", "must be a lowercase media type, like application/pdf"),
 ]
 Supervisors = Annotated[tuple[Email, ...], Items(20)]
+
+PART_BYTES: Final = 750_000
+"""The size of a file's parts. In Base64, one fits into a message or a reply of 1 MiB."""
+PARTS_MAX: Final = 100
+"""The last part's transaction reads all others, which takes less than a second."""
+HASHES_MAX: Final = 200
+"""Each hash takes one query, during which other registration messages wait."""
+PartNumber = Annotated[
+    int, Field(ge=0, le=PARTS_MAX - 1, description="The position of the part in the file. The first part is 0.")
+]
 
 
 class Applicant(Part):
@@ -205,6 +220,67 @@ class RegistrationDocumentReceived(FromApplicant):
     location: Line
     received_at: Moment
     administrator: Email | None = None
+
+
+class RegistrationFileUploaded(Message):
+    """Stores one part of a document's file in the database, encrypted (rules 4 and 62).
+
+    Send the parts in order, each after the reply to the previous one. Then send ``registration.document_received`` with the
+    same ``sha256``. A file that is already stored is not changed.
+    """
+
+    after_failover = "addition"
+    model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
+
+    about = "sha256"
+    rights = allow()
+    refusals = codes(
+        file_incomplete=(
+            "An earlier part of the file is missing, or the parts do not have the hash in `sha256`.",
+            "Resend all parts in order.",
+        )
+    )
+
+    sha256: Annotated[Sha256, Field(description="The SHA-256 hash of the whole file.")]
+    part: PartNumber
+    content: bytes = Field(
+        repr=False, description=f"The part in Base64. Only the last one may have fewer than {PART_BYTES:,} bytes."
+    )
+    is_last: bool = Field(description="Whether the file ends with this part.")
+
+    @model_validator(mode="after")
+    def _has_part_size(self) -> RegistrationFileUploaded:
+        if not (1 if self.is_last else PART_BYTES) <= len(self.content) <= PART_BYTES:
+            raise ValueError(f"requires {PART_BYTES} bytes in content, or from 1 to {PART_BYTES} in the last part")
+        return self
+
+
+class FilePart(Result):
+    """One part of a document's file."""
+
+    model_config = ConfigDict(val_json_bytes="base64", ser_json_bytes="base64")
+
+    content: bytes = Field(repr=False)
+    """The part in URL-safe Base64."""
+    is_last: bool
+
+
+class MissingFiles(Result):
+    """The result of `registration.files_checked`."""
+
+    missing: tuple[str, ...]
+    """The hashes whose files are not stored, or not completely."""
+
+
+class RegistrationFilesChecked(Message):
+    """Asks which of these files are not in the database, so that a portal uploads only those."""
+
+    after_failover = "momentary"
+    about = ""
+    rights = allow()
+    returns = MissingFiles
+
+    hashes: Annotated[tuple[Sha256, ...], Items(HASHES_MAX), Field(description="The SHA-256 hashes of the files.")]
 
 
 class RegistrationInformationSupplied(FromApplicant):

@@ -1,4 +1,4 @@
-# The portal. Its volume has the applicants' documents, so encrypt it and back it up. Several replicas would have to share it.
+# The portal. Its volume has the cached pages of sessions. Several replicas would have to share it.
 # The Secret pmp-portal has portal.toml and the optional ca.crt. See the comments in worker.yaml.
 apiVersion: apps/v1
 kind: StatefulSet

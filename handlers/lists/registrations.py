@@ -127,7 +127,9 @@ async def _list_documents(tx: Transaction, registration_id: str, *, is_for_admin
     items = []
     for row in await documents.list_all(tx, registration_id):
         deficiencies = (row["lacks"] or "").split()
-        items.append(row_to_model(ListedDocument, row, lacks=deficiencies, **blanked_fields))
+        items.append(
+            row_to_model(ListedDocument, row, lacks=deficiencies, is_stored=bool(row["is_stored"]), **blanked_fields)
+        )
     return items
 
 

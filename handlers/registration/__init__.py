@@ -30,6 +30,7 @@ Read the main modules in this order:
 
 1. ``states.py`` computes the state, and ``transitions.py`` loads and saves a registration.
 2. ``applicant.py`` has the applicant's messages, ``approval.py`` has the decisions, and ``notices.py`` has the emails.
+   ``document_files.py`` stores the uploaded files.
 3. ``form.py`` validates a form, and ``prerequisites.py`` stores agency lists, trainings and authorizations.
 4. ``waits.py`` decides what is due today, and ``sweeps.py`` has the daily jobs.
 5. ``_user_requests.py``, ``change_requests.py``, ``change_decisions.py`` and ``corrections.py`` change an approved account.

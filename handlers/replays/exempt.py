@@ -10,7 +10,8 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "card.checked", "dispensation.list_requested", "history.activity_requested", "history.copy_requested",
         "history.patient_audited", "history.person_chosen", "history.report_collected", "history.report_reopened",
         "history.requested", "history.requests_listed", "history.user_audited", "import.comparison", "list.requested",
-        "patient.proposals_listed", "registration.form_checked", "review.requested", "session.checked",
+        "list.document_requested", "patient.proposals_listed", "registration.files_checked", "registration.form_checked",
+        "review.requested", "session.checked",
     ),
     "It belongs to one sign-in or one emailed link, and is checked against the account as it is now.": (
         "account.login_attempted", "account.login_failed", "account.login_succeeded",
@@ -22,7 +23,7 @@ EXEMPT_KINDS: Final[Mapping[str, tuple[str, ...]]] = {
         "conduct.noted", "conduct.referred", "conduct.reported", "delegate.confirmed", "dispensation.uploads_delayed",
         "import.accounts", "import.reviews", "import.started", "patient.alert_posted", "patient.mix_reported",
         "registration.document_received", "registration.submitted", "review.recorded", "ticket.answered", "ticket.opened",
-        "ticket.reply_received",
+        "registration.file_uploaded", "ticket.reply_received",
     ),
     "It closes something that nobody can reopen.": (
         "conduct.outcome_recorded", "dispenser.error_dismissed", "dispenser.errors_closed", "patient.alert_withdrawn",

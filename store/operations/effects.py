@@ -28,6 +28,8 @@ from store.statements import INSERT, Statement, load_retired_writes, migrations,
 
 _PAGE = 500
 """A row can be large, such as a stored report."""
+_PAGE_BY_TABLE = {"document_parts": 20}
+"""These rows have 750 KB each."""
 _VERSIONS_PAGE = 20_000
 """These rows are only counted."""
 _UPSERT = re.compile(r"ON CONFLICT \(([^)]*)\).* DO UPDATE", re.IGNORECASE | re.DOTALL)
@@ -162,7 +164,7 @@ async def _confirm_rows(tx: Transaction, expected: _ExpectedRows, key: bytes) ->
     """Confirm the signatures that the stored rows have under one audit key."""
     for table in {shape.table for shape in expected.labels}:
         labels = {shape: label for shape, label in expected.labels.items() if shape.table == table}
-        async for page in iter_table(tx, table, page=_PAGE):
+        async for page in iter_table(tx, table, page=_PAGE_BY_TABLE.get(table, _PAGE)):
             for shape, label in labels.items():
                 for row in page:
                     expected.signatures.confirm((label, *shape.compute_hashes(row, key)))

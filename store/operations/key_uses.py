@@ -91,13 +91,13 @@ async def audit_keys(tx: Transaction) -> list[str]:
 
 
 async def ids_in_use(tx: Transaction) -> set[tuple[str, str]]:
-    """Return a (use, key ID) pair for each key of audit chains, stored patient reports and MFA factors.
+    """Return a (use, key ID) pair for each key of audit chains, stored patient reports, documents and MFA factors.
 
     The use is "audit", or the name of the statement that found the key.
     No table is scanned: each query jumps to the next key ID in an index.
     """
     uses = {("audit", key_id) for key_id in await audit.keys_in_use(tx)}
-    for statement in ("key_uses.next_of_reports", "key_uses.next_of_factors"):
+    for statement in ("key_uses.next_of_reports", "key_uses.next_of_documents", "key_uses.next_of_factors"):
         key_id = ""
         while row := await tx.row(statement, after=key_id):
             key_id = row["key_id"]

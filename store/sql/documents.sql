@@ -27,5 +27,6 @@ WHERE registration_id = :registration_id AND (document, seq) IN (
 
 -- name: listed
 -- All documents of a registration, oldest first.
-SELECT document_id, document, media_type, size_bytes, sha256, location, state, lacks, received_at, added_by
-FROM registration_documents WHERE registration_id = :registration_id ORDER BY seq, no
+SELECT document_id, document, media_type, size_bytes, sha256, location, state, lacks, received_at, added_by,
+    (SELECT count(*) FROM document_parts AS p WHERE p.sha256 = d.sha256 AND p.is_last = 1) AS is_stored
+FROM registration_documents AS d WHERE registration_id = :registration_id ORDER BY seq, no

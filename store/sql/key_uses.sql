@@ -43,3 +43,6 @@ SELECT key_id FROM history_copies WHERE key_id > :after ORDER BY key_id LIMIT 1
 
 -- name: next_of_factors
 SELECT key_id FROM second_factors WHERE key_id > :after ORDER BY key_id LIMIT 1
+
+-- name: next_of_documents
+SELECT key_id FROM document_parts WHERE key_id > :after ORDER BY key_id LIMIT 1

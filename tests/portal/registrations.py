@@ -1,10 +1,11 @@
-"""Make up registrations whose documents the portal has stored."""
+"""Make up registrations with documents."""
 
+import hashlib
 import struct
 import zlib
 
 from messages.registration import RegistrationDocumentReceived
-from workers.portal import documents
+from workers.portal import document_transfer, documents
 
 
 def png(text):
@@ -18,9 +19,20 @@ def png(text):
     return b"\x89PNG\r\n\x1a\n" + header + comment + chunk(b"IDAT", zlib.compress(b"\0\xc0")) + chunk(b"IEND", b"")
 
 
-async def upload(site, person, document, content):
+def put_into_folder(site, content):
+    """Write a document into the portal's folder, and return its path."""
+    file = site.site.settings.documents / hashlib.sha256(content).hexdigest()
+    file.parent.mkdir(exist_ok=True)
+    file.write_bytes(content)
+    return file
+
+
+async def upload(site, person, document, content, *, is_in_folder=False):
     """Add a document to a registration, and return its ID."""
-    sha256 = documents.store_document(site.site.settings.documents, content)
+    if is_in_folder:
+        sha256 = put_into_folder(site, content).name
+    else:
+        sha256 = await document_transfer.upload(site.site.publisher, content)
     await site.does(
         RegistrationDocumentReceived, registration_id=person.id, document_id=sha256[:32], document=document,
         media_type=documents.detect_media_type(content), size_bytes=len(content), sha256=sha256,

@@ -8,8 +8,7 @@ from messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudg
 from messages.credential import CredentialRosterReceived
 from messages.registration import RegistrationDocumentReceived
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE
-from tests.portal.registrations import complete_applicant, png, upload
-from workers.portal.documents import store_document
+from tests.portal.registrations import complete_applicant, png, put_into_folder, upload
 
 pytestmark = pytest.mark.long
 
@@ -65,7 +64,8 @@ async def test_documents_that_were_not_opened_cannot_be_accepted_together(portal
 
 async def test_a_document_whose_file_is_lost_does_not_count_as_opened(portal, admin):
     person = await complete_applicant(portal)
-    next(file for file in portal.site.settings.documents.iterdir() if file.is_file()).unlink()
+    await upload(portal, person, "photo_id", png("lost"), is_in_folder=True)
+    put_into_folder(portal, png("lost")).unlink()
     assert not is_offered(await review(admin, person))
 
 
@@ -187,7 +187,7 @@ async def test_another_portals_document_shows_its_location_and_is_previewed_once
     own_page = await (await portal.browser(person)).open(f"/registrations/{person.id}/documents/D-1")
     assert (own_page.title, location in own_page.text) == ("Document unavailable", False)
 
-    store_document(portal.site.settings.documents, content)
+    put_into_folder(portal, content)
     assert len((await admin.open(path)).main.all("img")) == 1
     assert (await admin.follow("Download Photo ID")).response.content == content
     await upload(portal, person, "photo_id", png("replacement"))
@@ -195,8 +195,10 @@ async def test_another_portals_document_shows_its_location_and_is_previewed_once
 
 
 async def test_a_damaged_document_has_a_warning_instead_of_a_preview(portal, admin):
-    path = f"/admin/registrations/{(await complete_applicant(portal)).id}"
+    person = await complete_applicant(portal)
+    await upload(portal, person, "photo_id", png("damaged"), is_in_folder=True)
+    path = f"/admin/registrations/{person.id}"
     assert "missing or damaged" not in (await admin.open(path)).text
-    next(file for file in portal.site.settings.documents.iterdir() if file.is_file()).write_bytes(png("other"))
+    put_into_folder(portal, png("damaged")).write_bytes(png("other"))
     assert "missing or damaged" in (await admin.open(path)).text
     assert (len(admin.main.all("img")), "Another system" in admin.text) == (1, False)

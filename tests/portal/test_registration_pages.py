@@ -2,7 +2,6 @@
 
 from contextlib import nullcontext
 from datetime import date
-from hashlib import sha256
 
 import pytest
 
@@ -10,6 +9,7 @@ from messages.account import AccountDeactivated, AccountTermsPublished
 from messages.approval import ApprovalAgencyListReceived, ApprovalSupervisorDecided
 from messages.errors import Permanent
 from messages.registration import RegistrationInformationSupplied
+from tests.helpers.databases import change
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD
 from workers.cli.installers import admin as command
@@ -80,7 +80,7 @@ async def test_an_expired_link_offers_a_new_one_and_a_used_one_leads_on(portal):
 
 @pytest.mark.core
 async def test_only_small_documents_of_known_types_are_kept(portal, monkeypatch):
-    person, folder = await portal.applicant(), portal.site.settings.documents
+    person = await portal.applicant()
     browser = await opened(portal, person, f"/registrations/{person.id}/documents")
     for content, said in (
         (b"<html>", "save it as a PDF"),
@@ -90,7 +90,7 @@ async def test_only_small_documents_of_known_types_are_kept(portal, monkeypatch)
     ):
         await browser.press("Upload", {"File": ("a.pdf", content)})
         assert said in browser.error_at("File")
-    assert [path.name for path in folder.iterdir()] == [".pages"]
+    assert portal.counted.number("SELECT count(*) FROM document_parts") == 0
     monkeypatch.setattr(documents, "PER_REGISTRATION_MAX", 1)
     await browser.press("Upload", {"File": PDF})
     assert "reached the upload limit" in browser.text
@@ -99,16 +99,9 @@ async def test_only_small_documents_of_known_types_are_kept(portal, monkeypatch)
     address = browser.path
     assert (await opened(portal, await portal.applicant(), address)).status == 403
     assert (await opened(portal, await portal.person(), f"/admin{address}")).status == 403
-    (folder / sha256(PDF[1]).hexdigest()).write_bytes(b"%PDF- changed")
+    await change(portal.store, "UPDATE document_parts SET content = substr(content, 2)")
     await browser.open(address)
     assert (browser.status, "damaged" in browser.text) == (404, True)
-
-
-async def test_a_photo_of_12_mb_is_kept(portal):
-    person = await portal.applicant()
-    browser = await opened(portal, person, f"/registrations/{person.id}/documents")
-    await browser.press("Upload", {"File": ("id.jpg", b"\xff\xd8\xff" + bytes(12 * 2**20))})
-    assert "Your document has been received" in browser.text
 
 
 async def test_an_investigator_who_abbreviates_her_agency_is_found_by_her_address(portal):

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from functools import partial
 from pathlib import Path
 
+from tests.server.documents import lose_copied_file, open_document, upload_document
 from tests.server.image import build_bundle, prepare_debian, repack_for_old_python
 from tests.server.later_years import change_python, move_and_go_back, move_to_postgres, rebuild_server, replace_broker
 from tests.server.machine import new_server, own_control_group
@@ -44,10 +45,14 @@ def list_procedures_of_upgraded_site(operator: Operator, bundle: Path, debian: P
     return {
         "install the previous release with PostgreSQL": partial(operator.install, previous_bundle, with_postgres=True),
         "install a login for the license import": operator.add_license_importer,
+        "upload a document to the installed release": partial(upload_document, operator),
         "upgrade": partial(operator.upgrade, bundle),
+        "open the document after the upgrade": partial(open_document, operator),
         "roll back": operator.roll_back,
         "upgrade again": partial(operator.upgrade, bundle),
+        "lose the portal's file after the upgrade": partial(lose_copied_file, operator),
         "back up and restore": operator.restore,
+        "open the document from the database after the upgrade": partial(open_document, operator),
         "reboot": operator.reboot,
         "replace RabbitMQ": partial(replace_broker, operator),
     }

@@ -15,15 +15,15 @@ from tests.server.machine import Server
 from tests.server.pages import Passage
 from tests.server.pharmacies import Pharmacies
 
-_PASSWORD = "madeUpPassword1"
+PASSWORD = "madeUpPassword1"
 _SETTINGS = "/etc/pmp/pmp.toml"
-_DESK = "/srv/desk"
+DESK = "/srv/desk"
 """A folder that everyone can read."""
 _SERVICES = ("pmp@run", "pmp@portal", "pmp@sftp")
 _AGE_JOURNAL = f"""
 import asyncio, aio_pika
 async def main():
-    async with await aio_pika.connect("amqp://pmp:{_PASSWORD}@127.0.0.1/pmp") as connection:
+    async with await aio_pika.connect("amqp://pmp:{PASSWORD}@127.0.0.1/pmp") as connection:
         exchange = (await connection.channel()).default_exchange
         for _ in range(50):
             await asyncio.gather(*(exchange.publish(aio_pika.Message(b""), "pmp.journal") for _ in range(100)))
@@ -40,15 +40,18 @@ class Operator:
         self._has_license_importer = False
         self._ticket_numbers = count(1)
         self._tickets: list[str] = []
-        server.placeholders = {"ANOTHER-PASSWORD": _PASSWORD, "PASSWORD": _PASSWORD}
+        server.placeholders = {"ANOTHER-PASSWORD": PASSWORD, "PASSWORD": PASSWORD}
         self.pharmacies = Pharmacies(server)
 
     def page(self, name: str) -> Passage:
         return Passage((self._bundle / "docs/operations" / f"{name}.md").read_text())
 
+    def read_sample(self, kind: str) -> dict[str, object]:
+        return json.loads((self._bundle / f"messages/samples/{kind}.json").read_text())
+
     def unpack_and_install(self, archive: Path) -> None:
         self.archive = archive
-        self.server.run(f"install -d -m 755 {_DESK}")
+        self.server.run(f"install -d -m 755 {DESK}")
         self.version = archive.name.removeprefix("pmp-").removesuffix(".tar.gz")
         self._bundle = self.server.folder / "root" / f"pmp-{self.version}"
         shutil.copy(archive, self._bundle.parent)
@@ -60,7 +63,7 @@ class Operator:
         self.unpack_and_install(archive)
         run, steps = self.server.run, self.page("install").section("Steps")
         run(*steps.step(3).lines())
-        self.server.edit(_SETTINGS, {"CHANGE-ME": _PASSWORD})
+        self.server.edit(_SETTINGS, {"CHANGE-ME": PASSWORD})
         # Without a mail server, emails would wait and raise an alert. The previous release has this line as a comment.
         self.server.edit(_SETTINGS, {'transport = "smtp"': 'transport = "folder"'})
         if with_postgres:
@@ -79,11 +82,11 @@ class Operator:
 
     def create_postgres_database(self) -> None:
         commands = self.page("install").section("Use PostgreSQL").lines()
-        self.server.run(*commands, user="postgres", typed=f"{_PASSWORD}\n" * 2)
+        self.server.run(*commands, user="postgres", typed=f"{PASSWORD}\n" * 2)
 
     def switch_database(self) -> None:
         """Change the setting from SQLite to PostgreSQL, or back."""
-        file, url = '\nstore = "/var/lib/pmp/pmp.db"', f'\nstore = "postgresql://pmp:{_PASSWORD}@127.0.0.1/pmp"'
+        file, url = '\nstore = "/var/lib/pmp/pmp.db"', f'\nstore = "postgresql://pmp:{PASSWORD}@127.0.0.1/pmp"'
         self.server.edit(_SETTINGS, {url: file} if self.has_postgres else {file: url})
         self.has_postgres = not self.has_postgres
 
@@ -91,10 +94,10 @@ class Operator:
         """Stand in for the FDA's server."""
         archives = {"ndctext.zip": "", "ndc_unfinished.zip": "unfinished_"}
         for name, prefix in archives.items():
-            with zipfile.ZipFile(self.server.folder / _DESK[1:] / name, "w") as archive:
+            with zipfile.ZipFile(self.server.folder / DESK[1:] / name, "w") as archive:
                 for table in ("product", "package"):
                     archive.write(ROOT / "tests/clinical/fda" / f"{prefix}{table}.txt", f"{prefix}{table}.txt")
-        self.server.run(f"systemd-run python3 -m http.server --bind 127.0.0.1 --directory {_DESK} 8000")
+        self.server.run(f"systemd-run python3 -m http.server --bind 127.0.0.1 --directory {DESK} 8000")
         self.server.wait_for("curl --silent 127.0.0.1:8000")
         self.server.edit(
             _SETTINGS, {"\nstore = ": '\ndrug_directory_url = "http://127.0.0.1:8000/ndctext.zip"\nstore = '}
@@ -103,9 +106,9 @@ class Operator:
     def _add_pharmacy(self, step: Passage) -> None:
         samples = self._bundle / "messages/samples"
         pharmacy = json.loads((samples / "dispenser.registered.json").read_text())
-        self.server.write(f"{_DESK}/pharmacy.json", json.dumps(pharmacy | {"is_new": True, "submitters": ["pmp"]}))
-        self.server.write(f"{_DESK}/first.dat", (samples / "dispensation.file_submitted.dat").read_text())
-        self.server.run(*(f"cd {_DESK}; {line}" for line in step.lines()))
+        self.server.write(f"{DESK}/pharmacy.json", json.dumps(pharmacy | {"is_new": True, "submitters": ["pmp"]}))
+        self.server.write(f"{DESK}/first.dat", (samples / "dispensation.file_submitted.dat").read_text())
+        self.server.run(*(f"cd {DESK}; {line}" for line in step.lines()))
 
     def _set_up_portal(self) -> None:
         steps = self.page("portal").section("Set it up on a server")
@@ -122,7 +125,7 @@ class Operator:
         self._import_permissions()
         self.server.run("systemctl restart pmp@run")
         key = self.server.run(steps.step(3).inline("pmp keys public")).strip()
-        self.server.edit("/etc/pmp-portal/portal.toml", {"CHANGE-ME": _PASSWORD, '_key = ""': f'_key = "{key}"'})
+        self.server.edit("/etc/pmp-portal/portal.toml", {"CHANGE-ME": PASSWORD, '_key = ""': f'_key = "{key}"'})
         self.server.run(*steps.step(3).lines())
 
     def _choose_transport(self, transport: str) -> None:
@@ -144,26 +147,26 @@ class Operator:
         self.server.edit(_SETTINGS, {"[publishers]\n": '[publishers]\npmp-sftp = ["dispensation.uploads_delayed"]\n'})
         self._import_permissions()
         self.server.run("systemctl restart pmp@run")
-        self.server.edit("/etc/pmp-sftp/sftp.toml", {"CHANGE-ME": _PASSWORD})
+        self.server.edit("/etc/pmp-sftp/sftp.toml", {"CHANGE-ME": PASSWORD})
         self.server.run(*steps.step(2).lines("systemctl"))
         self.server.wait_for(*steps.step(2).lines("journalctl"))
 
     def add_license_importer(self) -> None:
         """Give the weekly license import a login of its own, with the permissions that the installed release generates."""
-        self.server.run(f"rabbitmqctl add_user licensing {_PASSWORD}")
+        self.server.run(f"rabbitmqctl add_user licensing {PASSWORD}")
         self.server.edit(_SETTINGS, {"[publishers]\n": '[publishers]\nlicensing = ["import.*"]\n'})
         self._import_permissions()
         self.server.run("systemctl restart pmp@run")
         self.server.write(
-            f"{_DESK}/licenses.csv", "csp_number,name,status,expires_on\nCSP.0012345,Kim Park,active,2039-02-28\n"
+            f"{DESK}/licenses.csv", "csp_number,name,status,expires_on\nCSP.0012345,Kim Park,active,2039-02-28\n"
         )
-        self.server.run(f"chown pmp {_DESK}")
+        self.server.run(f"chown pmp {DESK}")
         self._has_license_importer = True
 
     def _import_licenses(self) -> None:
-        login = f"PMP_AMQP_URL=amqp://licensing:{_PASSWORD}@127.0.0.1/pmp"
+        login = f"PMP_AMQP_URL=amqp://licensing:{PASSWORD}@127.0.0.1/pmp"
         self.server.run(
-            f"{login} pmp import licenses {_DESK}/licenses.csv --as-of $(date -d yesterday +%F) --why Weekly"
+            f"{login} pmp import licenses {DESK}/licenses.csv --as-of $(date -d yesterday +%F) --why Weekly"
         )
         self.server.run("pmp messages --sender licensing --state done | grep import.licenses")
 
@@ -281,9 +284,9 @@ class Operator:
         assert "accepted" in reply.lower(), reply
 
     def _publish_ticket(self, ticket_id: str, **fields: str) -> str:
-        ticket = json.loads((self._bundle / "messages/samples/ticket.opened.json").read_text())
-        self.server.write(f"{_DESK}/ticket.json", json.dumps(ticket | {"ticket_id": ticket_id} | fields))
-        return self.server.attempt(f"pmp publish ticket.opened {_DESK}/ticket.json --wait").stdout
+        ticket = self.read_sample("ticket.opened")
+        self.server.write(f"{DESK}/ticket.json", json.dumps(ticket | {"ticket_id": ticket_id} | fields))
+        return self.server.attempt(f"pmp publish ticket.opened {DESK}/ticket.json --wait").stdout
 
     def check_site(self) -> None:
         """Check that every service runs, that the last ticket is still there, and that a new one is accepted."""

@@ -10,12 +10,14 @@ from functools import partial
 from typing import Final, TypeVar
 
 from handlers.history.disclosure.copies import open_copy
+from handlers.registration.document_files import open_part
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from store.accounts import factors
 from store.contract import Transaction
 from store.history import report_keys
 from store.operations import audit, key_uses
+from store.registration import document_files
 from workers.settings import Settings
 
 FIRST_AUDIT_KEY_ID: Final = ""
@@ -28,6 +30,12 @@ async def opens_reports(tx: Transaction, settings: Settings, report_key_id: str)
     """Try a report key on stored patient reports."""
     copies = await report_keys.oldest_reports(tx, report_key_id, limit=_SAMPLE_SIZE)
     return _passes(partial(open_copy, keys=settings.keys_of_reports()), copies)
+
+
+async def opens_documents(tx: Transaction, settings: Settings, report_key_id: str) -> bool:
+    """Try a report key on the files of registration documents."""
+    parts = await document_files.list_oldest(tx, report_key_id, limit=_SAMPLE_SIZE)
+    return _passes(partial(open_part, keys=settings.keys_of_reports()), parts)
 
 
 async def opens_factors(tx: Transaction, vault: Vault, key_id: str) -> bool:

@@ -4,7 +4,8 @@ There are three kinds of keys, each in its own setting:
 
 - Sealing keys encrypt message bodies, passwords, links in emails and MFA seeds (second factors). An encrypted value is a
   "box" of the form ``KEY_ID.CIPHERTEXT``.
-- Report keys encrypt the stored copies of patient reports. A report key can also be derived from a sealing key.
+- Report keys encrypt the stored copies of patient reports, and registration documents. A report key can also be derived from
+  a sealing key.
 - Audit keys authenticate the entries of the audit trail. The first one has its own setting and an empty ID.
 """
 
@@ -25,6 +26,7 @@ from store.accounts import factors
 from store.contract import Transaction
 from store.history import report_keys
 from store.operations import key_uses
+from store.registration import document_files
 from workers.operator_tools import _key_samples as samples
 from workers.operator_tools._key_samples import FIRST_AUDIT_KEY_ID
 from workers.settings import Settings
@@ -40,6 +42,7 @@ DERIVED_KEY_PREFIX: Final = "sealing-"
 """Begins the id of a report key that is derived from a sealing key."""
 # Kinds of data that need a key.
 REPORTS = "stored_reports"
+DOCUMENTS = "document_parts"
 TRAIL = "audit_trail"
 FACTORS = "second_factors"
 _LINKS = "links"
@@ -47,6 +50,7 @@ _DEAD_LETTERS: Final = "dead_letters"
 _WAITING_MESSAGES: Final = "waiting_messages"
 DATA_LABELS: Final = {
     REPORTS: "stored patient reports",
+    DOCUMENTS: "parts of registration documents",
     _DEAD_LETTERS: "dead letters",
     _WAITING_MESSAGES: "pending messages",
     _LINKS: "links in unsent emails",
@@ -54,10 +58,12 @@ DATA_LABELS: Final = {
     TRAIL: "audit trail",
 }
 _LOST_KEY_PREFIXES: Final = {SEALING_SETTING: "sealing", REPORT_SETTING: "report"}
-_USED_BY_REPORTS: Final = "key_uses.next_of_reports"
-"""How ``ids_in_use`` labels the keys of stored reports."""
+REPORT_KEY_DATA: Final = {REPORTS: "key_uses.next_of_reports", DOCUMENTS: "key_uses.next_of_documents"}
+"""The kinds of data that report keys encrypt, and how ``ids_in_use`` labels their keys."""
 _AT_LEAST_ONE: Final = 1
 """Stands for a count that no sentence will show."""
+_CountsByData = Mapping[str, Mapping[str, int]]
+"""For each kind of data, the number of items that each report key encrypts."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,8 +98,8 @@ class KeyUse:
             f"The {self.name} cannot decrypt the {unreadable} saved under its ID. "
             "Either the key had a different value, or the data was modified."
         )
-        if self.setting == SEALING_SETTING and REPORTS in self.does_not_open:
-            text += f" Its derived key {DERIVED_KEY_PREFIX}{self.key_id} cannot decrypt the reports."
+        if self.setting == SEALING_SETTING and REPORT_KEY_DATA.keys() & self.does_not_open:
+            text += f" Its derived key {DERIVED_KEY_PREFIX}{self.key_id} cannot decrypt the reports or documents."
         return text
 
     @property
@@ -127,17 +133,24 @@ def list_configured_keys(settings: Settings) -> list[KeyUse]:
 
 async def load_key_uses(tx: Transaction, settings: Settings) -> list[KeyUse]:
     """Return the keys that are set, followed by those that are needed but missing. Each is tried on a few stored items."""
-    return await _load_key_uses(tx, settings, await report_keys.reports(tx))
+    report_counts = {REPORTS: await report_keys.reports(tx), DOCUMENTS: await document_files.count_by_key(tx)}
+    return await _load_key_uses(tx, settings, report_counts)
 
 
 async def load_key_faults(tx: Transaction, settings: Settings) -> list[KeyUse]:
     """Return the keys like ``load_key_uses``, for a caller that shows only their faults.
 
-    Counting the reports reads all of them, so it is done only if a fault gives their number.
+    Counting the reports and documents reads all of them, so it is done only if a fault gives their number.
     """
-    report_key_ids = sorted(key_id for use, key_id in await key_uses.ids_in_use(tx) if use == _USED_BY_REPORTS)
-    key_list = await _load_key_uses(tx, settings, dict.fromkeys(report_key_ids, _AT_LEAST_ONE))
-    is_report_key_missing = any(use.fault and not use.is_set and REPORTS in (use.needed_by or ()) for use in key_list)
+    ids_in_use = sorted(await key_uses.ids_in_use(tx))
+    report_counts = {
+        data_kind: {key_id: _AT_LEAST_ONE for use, key_id in ids_in_use if use == label}
+        for data_kind, label in REPORT_KEY_DATA.items()
+    }
+    key_list = await _load_key_uses(tx, settings, report_counts)
+    is_report_key_missing = any(
+        use.fault and not use.is_set and REPORT_KEY_DATA.keys() & (use.needed_by or ()) for use in key_list
+    )
     return await load_key_uses(tx, settings) if is_report_key_missing else key_list
 
 
@@ -146,7 +159,7 @@ async def describe_unusable_keys(tx: Transaction, settings: Settings) -> list[st
     return [use.fault for use in await load_key_faults(tx, settings) if use.fault]
 
 
-async def _load_key_uses(tx: Transaction, settings: Settings, report_counts: Mapping[str, int]) -> list[KeyUse]:
+async def _load_key_uses(tx: Transaction, settings: Settings, report_counts: _CountsByData) -> list[KeyUse]:
     counts_by_key = await _count_items_by_key(tx, settings, report_counts)
     key_list = []
     for use in list_configured_keys(settings):
@@ -158,12 +171,13 @@ async def _load_key_uses(tx: Transaction, settings: Settings, report_counts: Map
 
 
 async def _count_items_by_key(
-    tx: Transaction, settings: Settings, report_counts: Mapping[str, int]
+    tx: Transaction, settings: Settings, report_counts: _CountsByData
 ) -> dict[tuple[str, str], Counter[str]]:
     """Return for each setting and key ID how many items of each kind of data need that key."""
     counts = defaultdict[tuple[str, str], Counter[str]](Counter)
-    for key_id, count in report_counts.items():
-        counts[identify_report_key(key_id, settings)][REPORTS] += count
+    for data_kind, counts_by_id in report_counts.items():
+        for key_id, count in counts_by_id.items():
+            counts[identify_report_key(key_id, settings)][data_kind] += count
     async for data_kind, key_id in _iter_sealing_key_uses(tx, Vault(settings.private_keys())):
         counts[SEALING_SETTING, key_id][data_kind] += 1
     for key_id, count in (await factors.count_by_key(tx)).items():
@@ -196,6 +210,7 @@ async def _opens_sample(tx: Transaction, use: KeyUse, data_kind: str, settings: 
     samplers: dict[str, Callable[[], Awaitable[bool]]] = {
         TRAIL: lambda: samples.verifies_trail(tx, key_id, settings.keys_of_audit().by_id[key_id]),
         REPORTS: lambda: samples.opens_reports(tx, settings, report_key_id),
+        DOCUMENTS: lambda: samples.opens_documents(tx, settings, report_key_id),
         FACTORS: lambda: samples.opens_factors(tx, vault, key_id),
         _LINKS: lambda: samples.opens_links(tx, vault, key_id),
         _DEAD_LETTERS: lambda: samples.opens_bodies(tx, vault, key_id, _DEAD_LETTERS),

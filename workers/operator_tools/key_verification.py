@@ -1,4 +1,4 @@
-"""Decrypt every stored patient report and MFA seed, for `pmp prove` (rules 38, 112)."""
+"""Decrypt every stored patient report, registration document and MFA seed, for `pmp prove` (rules 38, 62, 112)."""
 
 from __future__ import annotations
 
@@ -8,14 +8,17 @@ from functools import partial
 from typing import Final
 
 from handlers.history.disclosure.copies import open_copy
+from handlers.registration.document_files import open_part
 from handlers.secrets import Vault
 from store.accounts import factors
 from store.contract import Transaction
 from store.history import report_keys
+from store.registration import document_files
 from workers.operator_tools._key_samples import can_open
 from workers.operator_tools.key_uses import (
     AUDIT_SETTING,
     DATA_LABELS,
+    DOCUMENTS,
     FACTORS,
     REPORTS,
     SEALING_SETTING,
@@ -32,10 +35,14 @@ async def verify_encrypted_data(tx: Transaction, settings: Settings, now: dateti
     key_list = await load_key_faults(tx, settings)
     usable_keys = {(use.setting, use.key_id) for use in key_list if not (use.fault or use.is_lost)}
     unreadable_reports, erased_count = await _check_reports(tx, settings, usable_keys, now)
-    unreadable_factors = await _check_factors(tx, settings, usable_keys)
+    unreadable_by_data = {
+        REPORTS: unreadable_reports,
+        DOCUMENTS: await _check_documents(tx, settings, usable_keys),
+        FACTORS: await _check_factors(tx, settings, usable_keys),
+    }
     # The check of the audit trail reports a missing audit key itself.
     problems = [use.fault for use in key_list if use.fault and (use.is_set or use.setting != AUDIT_SETTING)]
-    for data_kind, unreadable in ((REPORTS, unreadable_reports), (FACTORS, unreadable_factors)):
+    for data_kind, unreadable in unreadable_by_data.items():
         for key_id, count in unreadable.items():
             problems.append(
                 f"The key {key_id} cannot decrypt {count:,} of the {DATA_LABELS[data_kind]}. "
@@ -59,6 +66,16 @@ async def _check_reports(
         elif identify_report_key(report.key_id, settings) in usable_keys and not can_open(open_report, report):
             unreadable[report.key_id] += 1
     return unreadable, erased_count
+
+
+async def _check_documents(tx: Transaction, settings: Settings, usable_keys: set[tuple[str, str]]) -> Counter[str]:
+    """Return how many parts of documents each usable key fails to decrypt."""
+    open_document = partial(open_part, keys=settings.keys_of_reports())
+    unreadable = Counter[str]()
+    async for part in document_files.iter_parts(tx):
+        if identify_report_key(part.key_id, settings) in usable_keys and not can_open(open_document, part):
+            unreadable[part.key_id] += 1
+    return unreadable
 
 
 async def _check_factors(tx: Transaction, settings: Settings, usable_keys: set[tuple[str, str]]) -> Counter[str]:

@@ -1,4 +1,4 @@
-"""Store the documents that applicants upload in a folder, named by their SHA-256. They are never deleted (rules 4, 62)."""
+"""Recognize the types of uploaded documents, and read the portal's folder, in which documents are named by their SHA-256."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from messages.files.syncing import write_atomically
 from workers.infrastructure.disks import describe_nearly_full, is_full
 
 BYTES_MAX: Final = 15 * 2**20
@@ -17,6 +16,7 @@ BYTES_MAX: Final = 15 * 2**20
 PER_REGISTRATION_MAX: Final = 20
 EXTENSIONS: Final = {"application/pdf": "pdf", "image/jpeg": "jpg", "image/png": "png"}
 _SIGNATURES: Final = {b"%PDF-": "application/pdf", b"\xff\xd8\xff": "image/jpeg", b"\x89PNG\r\n\x1a\n": "image/png"}
+_HASH: Final = re.compile(r"[0-9a-f]{64}")
 _PDF_TAIL_BYTES: Final = 1024
 """PDF readers look for the end marker in this many bytes."""
 _CONVERT: Final = (
@@ -49,20 +49,12 @@ def get_conversion_advice(content: bytes) -> str:
     return next(advice for signature, advice in _ADVICE.items() if signature.match(content))
 
 
-def store_document(folder: Path, content: bytes) -> str:
-    """Write a document so that it survives a power cut, and return its hash. A damaged copy is replaced."""
-    sha256 = hashlib.sha256(content).hexdigest()
-    folder.mkdir(mode=0o700, parents=True, exist_ok=True)
-    write_atomically(folder / sha256, content, prefix=".upload-")
-    return sha256
-
-
 @dataclass(frozen=True, slots=True)
 class FolderHealth:
-    """The health of the document folder. A nearly full disk is reported, but can still store a document."""
+    """The health of the document folder. A nearly full disk is reported, but can still be used."""
 
     can_keep: bool
-    """Whether a document of the maximum size can be stored."""
+    """Whether the folder has room for the session cache."""
     disk_fault: str | None = None
     """The error message if the disk is full or nearly full."""
     other_fault: str | None = None
@@ -70,7 +62,7 @@ class FolderHealth:
 
 
 def check_folder(folder: Path) -> FolderHealth:
-    """Check whether a document could be stored in the folder. This call blocks."""
+    """Check whether files can be written to the folder. This call blocks."""
     description = "the portal's documents"
     try:
         if not is_full(folder):
@@ -84,8 +76,13 @@ def check_folder(folder: Path) -> FolderHealth:
     return FolderHealth(can_keep=False, disk_fault=f"The disk for {description} is full: {folder}")
 
 
+def list_hashes(folder: Path) -> set[str]:
+    """Return the hashes of the documents in the folder."""
+    return {file.name for file in folder.iterdir() if _HASH.fullmatch(file.name)}
+
+
 def detect_stored_type(folder: Path, sha256: str) -> str | None:
-    """Return the media type of a stored document, or None if there is no intact copy that a browser could show."""
+    """Return the media type of a document in the folder, or None if there is no intact copy that a browser could show."""
     try:
         return detect_media_type(load_document(folder, sha256) or b"")
     except OSError:

@@ -32,7 +32,7 @@ class PortalSettings:
     sealing_key: SealingKey
     """The back end's public key, with which passwords are encrypted in messages."""
     documents: Path
-    """The folder for uploaded documents and the session cache."""
+    """The folder for the session cache, and for documents that are to be copied to the database."""
     zone: tzinfo
     programme_name: str
     contact_email: str

@@ -90,7 +90,8 @@ class WebSettings(BaseSettings):
     )
     portal_documents: Path = Field(
         Path(".local/documents"),
-        description="The folder for the documents of applicants. All portal processes share it. It needs its own backup.",
+        description="The folder for temporary files, which all portal processes share. Documents in it that are named by "
+        "their SHA-256 are copied to the database.",
     )
     portal_forms_per_minute: int = Field(
         30,

@@ -26,6 +26,7 @@ from workers.infrastructure.service_loop import wait_for_any
 from workers.infrastructure.signals import stop_signals
 from workers.portal import documents, session_cache
 from workers.portal.app import portal_app
+from workers.portal.document_transfer import FolderCopier
 from workers.portal.site import Ehr, PortalSettings, Site
 from workers.server_common.certificates import Certificate, load_certificate
 from workers.server_common.exposure import explain_missing_tls
@@ -63,7 +64,7 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     own_settings = portal_settings(settings)
     url = settings.amqp_url.get_secret_value()
     certificate = load_certificate(settings.portal_certificate, "PMP_PORTAL_CERTIFICATE", now)
-    # A full disk only raises an alert. Any other problem with the folder for uploaded documents prevents the start.
+    # A full disk only raises an alert. Any other problem with the portal's folder prevents the start.
     folder_problem = documents.check_folder(own_settings.documents).other_fault
     if folder_problem:
         raise Misconfigured(folder_problem)
@@ -75,17 +76,18 @@ async def serving_portal(settings: Settings) -> AsyncIterator[None]:
     # RabbitMQ closes the channel if it refuses a health report, so the pages must not share that connection.
     reporter = Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS)
     reports = _build_health_reports(reporter, own_settings.documents, port=listening_socket.getsockname()[1])
+    copier = FolderCopier(own_settings.documents, Publisher(url, app_id="portal", attempts_max=_PUBLISH_ATTEMPTS))
     async with AsyncExitStack() as stack:
         stack.push_async_callback(publisher.close)
         stack.push_async_callback(reporter.close)
+        stack.push_async_callback(copier.publisher.close)
         stopping = asyncio.Event()
         tasks = {
             "The portal": serve(
                 app, listening_socket, stopping, certificate=certificate.context if certificate else None
             ),
-            "The portal's health check": run_until(
-                stopping, _monitor_health(own_settings.documents, certificate, reports, stopping)
-            ),
+            "The portal's health check": run_until(stopping, _monitor_health(copier, certificate, reports, stopping)),
+            "The portal's copying of documents": run_until(stopping, _copy_documents(copier, stopping)),
         }
         # If a task ends early, its cause is reported to the workers under the task's name, and the process stops.
         async with supervise_all(tasks, stopping, lambda cause: reports.note(end_cause=cause)):
@@ -107,15 +109,22 @@ def _build_health_reports(reporter: Publisher, folder: Path, *, port: int) -> He
 
 
 async def _monitor_health(
-    folder: Path, certificate: Certificate | None, reports: HealthReporter, stopping: asyncio.Event
+    copier: FolderCopier, certificate: Certificate | None, reports: HealthReporter, stopping: asyncio.Event
 ) -> None:
     """Periodically delete expired session files, and report problems with the disk, the folder and the TLS certificate."""
+    folder = copier.folder
     while not stopping.is_set():
         await asyncio.to_thread(session_cache.sweep, folder, now())
         condition = await asyncio.to_thread(documents.check_folder, folder)
         certificate_problem = certificate.check() if certificate else None
-        server_problems = " ".join(filter(None, (condition.other_fault, certificate_problem)))
+        server_problems = " ".join(filter(None, (condition.other_fault or copier.fault, certificate_problem)))
         await reports.note(disk_fault=condition.disk_fault, server_fault=server_problems or None)
+        await wait_for_any(stopping, seconds=CHECK_SECONDS)
+
+
+async def _copy_documents(copier: FolderCopier, stopping: asyncio.Event) -> None:
+    while not stopping.is_set():
+        await copier.run_once()
         await wait_for_any(stopping, seconds=CHECK_SECONDS)
 
 

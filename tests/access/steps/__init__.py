@@ -35,6 +35,9 @@ _KINDS_BY_REASON = {
     "The terms of use do not restrict any request that the probes make.": (
         "account.terms_accepted account.terms_canceled account.terms_published"
     ),
+    "It is about a file, which decides nothing until a document refers to it.": (
+        "registration.file_uploaded registration.files_checked"
+    ),
     "It applies only to an account that has no access.": "account.case_closed",
     "The stories' administrators come from the settings, and have no accounts.": "approval.admin_authorised",
     "The step `verify_access` sends it only if there is a task.": "approval.followed_up",

@@ -211,7 +211,7 @@ def test_every_message_and_list_with_patient_data_is_tried_or_exempt():
     messages = {kind for kind, model in kinds().items() if has_encrypted_reply(kind) or has_patient_data(model.returns)}
     lists = {name for name, one in REGISTERED_LISTS.items() if has_patient_data(get_type_hints(one.build)["return"])}
     undecided = (
-        (messages - {"list.requested", "dispensation.list_requested"} | lists)
+        (messages - {"list.requested", "list.document_requested", "dispensation.list_requested"} | lists)
         - {name for name, *_ in WAYS}
         - EXEMPT.keys()
     )

@@ -141,8 +141,12 @@ KINDS = {
     "patient.split": BY_ADMINISTRATOR,
     "patient.told_apart": BY_ADMINISTRATOR,
     # Rules 1, 2, 4, 13
+    "list.document_requested": {"registration_id": ACTIVE | WITHOUT_ACCOUNT}
+    | BY_ADMINISTRATOR,  # as the list "registration"
     "registration.document_received": BY_APPLICANT | BY_ADMINISTRATOR,  # the manual allows a fax
     "registration.email_verified": BY_APPLICANT,
+    "registration.file_uploaded": SENDER,
+    "registration.files_checked": SENDER,
     "registration.form_checked": {"email": EVERYBODY},
     "registration.information_supplied": BY_APPLICANT,
     "registration.submitted": {"email": EVERYBODY},

@@ -77,7 +77,8 @@ def test_every_decision_on_a_person_is_tried_with_ones_own():
         if "administrators" in model.acted_by.values()
         and {"account_id", "registration_id", "case_id", "request_id"} & model.model_fields.keys()
     }
-    assert decisions == {kind for kind, *_ in OWN}
+    only_reading = {"list.document_requested"}
+    assert decisions - only_reading == {kind for kind, *_ in OWN}
 
 
 async def test_rule_25_nobody_reads_the_case_about_themselves(office):

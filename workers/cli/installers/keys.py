@@ -178,8 +178,8 @@ async def retire(key_id: Annotated[str, Parameter(help="The ID of an older seali
     """Print the settings with an old sealing key removed. This command does not change anything.
 
     First wait until portals have used the newer key for 7 days, because the command cannot see whether messages in
-    RabbitMQ's queues or journal need the old key. If stored patient reports need it, the output also sets
-    PMP_REPORT_KEYS to keep them readable.
+    RabbitMQ's queues or journal need the old key. If stored patient reports or documents need it, the output also
+    sets PMP_REPORT_KEYS to keep them readable.
 
     Exit code 1: dead letters, deferred messages, unsent emails or MFA secrets still depend on the key.
     """
@@ -196,7 +196,7 @@ async def retire(key_id: Annotated[str, Parameter(help="The ID of an older seali
         for sentence in obstacles:
             print_notice(sentence)
         return EXIT_FAILURE
-    if use.needed_by:  # Only stored reports remain.
+    if use.needed_by:  # Only stored reports and documents remain.
         print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps(_keep_derived_report_key(site, key_id))}")
     del sealing_keys[key_id]
     print_line(f"{key_uses.SEALING_SETTING}={jsonlib.dumps(sealing_keys)}")
@@ -208,10 +208,10 @@ async def retire(key_id: Annotated[str, Parameter(help="The ID of an older seali
 
 
 def _explain_why_needed(use: key_uses.KeyUse) -> list[str]:
-    """Return why a sealing key cannot be retired yet. Stored reports do not prevent that."""
+    """Return why a sealing key cannot be retired yet. Stored reports and documents do not prevent that."""
     if use.does_not_open and use.fault:  # The report key that is derived from it would be wrong too.
         return [use.fault]
-    data_kinds = set(use.needed_by or ()) - {key_uses.REPORTS}
+    data_kinds = set(use.needed_by or ()) - key_uses.REPORT_KEY_DATA.keys()
     if not data_kinds:
         return []
     sentences = [

@@ -29,10 +29,6 @@ _POSTGRES_ADVICE = """Back up PostgreSQL with its own tools, which work while th
   pg_dump --format=custom --file FILE postgresql://USER@HOST/DATABASE
 For large databases, use pgBackRest, which also supports point-in-time recovery.
 After each backup, record it with `pmp backup --taken`."""
-_DOCUMENTS_ADVICE = (
-    "Applicants' documents are not in the database. "
-    "If you run the portal, back up its document folder next (PMP_PORTAL_DOCUMENTS)."
-)
 
 
 async def backup(
@@ -50,8 +46,7 @@ async def backup(
     """Back up the SQLite database to a new file. The system can keep running during the backup.
 
     This works with a database from any release, so you can back up before `pmp migrate`. For PostgreSQL, it prints the
-    command to use instead. The portal's documents (PMP_PORTAL_DOCUMENTS) are not in the database, and must be backed up
-    separately.
+    command to use instead.
     """
     if [file is not None, taken, give_up_journal].count(True) != 1:
         raise WrongUse("Specify exactly one of FILE, --taken and --give-up-journal.")
@@ -91,7 +86,7 @@ async def _give_up_journal(settings: Settings) -> None:
 
 async def _copy_database(settings: Settings, file: Path) -> None:
     if is_postgres(settings.store.get_secret_value()):
-        raise WrongUse(f"{_POSTGRES_ADVICE}\n{_DOCUMENTS_ADVICE}")
+        raise WrongUse(_POSTGRES_ADVICE)
     try:
         check_writable(file, must_be_new=True)
     except Permanent as error:  # Backup scripts know this as exit code 78.
@@ -110,4 +105,3 @@ async def _copy_database(settings: Settings, file: Path) -> None:
     size = (await asyncio.to_thread(file.stat)).st_size
     path = await asyncio.to_thread(file.absolute)  # The installed command does not run in the operator's folder.
     print_line(f"Copied to {path} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")
-    print_line(_DOCUMENTS_ADVICE)

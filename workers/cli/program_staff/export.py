@@ -1,4 +1,4 @@
-"""`pmp export`: write one table of the database to a CSV file that only its owner can read.
+"""`pmp export`: write one table of the database to a CSV file, or the documents to a folder, that only its owner can read.
 
 An export table has one or more paged queries, and converts each database row to a CSV line. The line is None if the row
 cannot be exported.
@@ -6,10 +6,11 @@ cannot be exported.
 
 from __future__ import annotations
 
+import asyncio
 import csv
 import os
 from asyncio import CancelledError
-from collections.abc import AsyncIterator, Iterator, Sequence
+from collections.abc import AsyncIterator, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from datetime import date
 from functools import partial
@@ -22,18 +23,23 @@ from handlers.measures.study import Study
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
 from handlers.program.roles import load_roles
+from handlers.registration.document_files import load_file
 from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
+from messages.files.syncing import write_atomically
 from store.contract import Row, Store, Transaction
+from store.registration import document_files
 from store.switching.exports import Query
 from workers.cli.app import AsJson, ReasonOption, WrongUse, load_site_settings, parse_date_option, store_to_change
 from workers.cli.bulk_actions import build_decision
 from workers.cli.output import print_json, print_line, progress_bar
 from workers.cli.program_staff.study import plan_study, print_study_summary, write_study
-from workers.command_support.files import check_writable, open_for_writing
+from workers.command_support.files import check_writable, open_for_writing, raise_os_errors_as_malformed
 from workers.command_support.terminal import print_notice
 
-What = Literal["dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups", "study"]
+What = Literal[
+    "dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups", "study", "documents"
+]
 
 
 async def export(
@@ -41,10 +47,11 @@ async def export(
         What,
         Parameter(
             help="The table to export. `lookups` is the patient search audit. `study` has fills with doses and drug classes, "
-            "and codes instead of names. It is not anonymous, and needs --from and --to."
+            "and codes instead of names. It is not anonymous, and needs --from and --to. `documents` are the files of "
+            "registration documents."
         ),
     ],
-    file: Annotated[Path, Parameter(help="The CSV file to create.")],
+    file: Annotated[Path, Parameter(help="The CSV file to create, or a new folder for `documents`.")],
     /,
     *,
     why: ReasonOption,
@@ -71,6 +78,8 @@ async def export(
     if what == "study":
         study = plan_study(first_day, last_day, key_file, with_treatment_programs=with_treatment_programs)
         await _export_study(study, file, why, json=json)
+    elif what == "documents":
+        await _export_documents(file, why, json=json)
     else:
         await _export_table(what, (first_day, last_day), file, why, json=json)
 
@@ -148,6 +157,41 @@ async def _export_study(study: Study, file: Path, why: str, *, json: bool) -> No
         result = f"{audit_subject}: {format_count(summary.rows, 'row')}"
         await store.write(lambda tx: operator_decision.record(tx, "export finished", result))
     print_study_summary(study, summary, file, json=json)
+
+
+async def _export_documents(folder: Path, why: str, *, json: bool) -> None:
+    """Write each file under its SHA-256, by which the table of accounts and the portal's folder know it."""
+    settings = load_site_settings()
+    operator_decision = build_decision(settings, why)
+    written_count = 0
+    unreadable_count = 0
+    async with store_to_change(settings) as store:
+        check_writable(folder, must_be_new=True)
+        await store.write(lambda tx: operator_decision.record(tx, "export begun", "documents"))
+        with raise_os_errors_as_malformed(folder, "written"):
+            await asyncio.to_thread(folder.mkdir, mode=0o700)
+            async for sha256, content in _read_documents(store, settings.keys_of_reports()):
+                if content is None:
+                    unreadable_count += 1
+                else:
+                    await asyncio.to_thread(write_atomically, folder / sha256, content)
+                    written_count += 1
+        written = format_count(written_count, "file")
+        await store.write(lambda tx: operator_decision.record(tx, "export finished", f"documents: {written}"))
+    if json:
+        print_json({"what": "documents", "written": written_count, "left_out": unreadable_count})
+    else:
+        print_line(f"Wrote {written} to {folder}.")
+    if unreadable_count:
+        print_notice(f"Skipped: {format_count(unreadable_count, 'file')} that cannot be decrypted. Run `pmp prove`.")
+
+
+async def _read_documents(store: Store, keys: Mapping[str, bytes]) -> AsyncIterator[tuple[str, bytes | None]]:
+    after: int | None = 0
+    while after is not None:
+        hashes, after = await store.read(partial(document_files.list_hashes, after=after))
+        for sha256 in hashes:
+            yield sha256, await store.read(partial(load_file, sha256=sha256, keys=keys))
 
 
 async def _read_pages(store: Store, table: Table, period: tuple[date, date], policy: Policy) -> AsyncIterator[Lines]:

@@ -28,7 +28,7 @@ def portal(
 ) -> None:
     """Serve the portal on PMP_PORTAL_LISTEN. Send SIGTERM to stop it.
 
-    The portal requires a broker user, the public sealing key and a folder for documents, but no database.
+    The portal requires a broker user, the public sealing key and a folder for temporary files, but no database.
     """
     if kinds:
         print_json(list(sent_kinds(has_ehr=bool(load_environment_settings().portal_ehrs))))

@@ -2,6 +2,7 @@
 
 import asyncio
 import base64
+import hashlib
 import json
 import sqlite3
 from contextlib import closing
@@ -10,7 +11,10 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 
+from handlers.registration.document_files import _encrypt_part
 from handlers.secrets import Vault
+from messages.registration import RegistrationFileUploaded
+from store.registration import document_files
 from tests.releases.stores.copies import HERE, restore
 from workers.factory import now, open_store
 from workers.infrastructure.service_loop import FailureTracker
@@ -100,6 +104,40 @@ def test_a_missing_or_replaced_key_is_named(old_site, pmp, monkeypatch, key_id, 
     assert said in at_startup(monkeypatch)
     assert ("k1 (MISSING)" in pmp("keys", "list")[1]) == (key_id == "k2")
     assert ("k1 (WRONG)" in pmp("keys", "list")[1]) == (key_id == "k1")
+
+
+def store_document(content):
+    async def store_it():
+        settings, sha256 = load_settings(), hashlib.sha256(content).hexdigest()
+        message = RegistrationFileUploaded(sha256=sha256, part=0, content=content, is_last=True)
+        async with open_store(settings) as store:
+            await store.write(
+                lambda tx: document_files.put_part(tx, _encrypt_part(message, settings.keys_of_reports()))
+            )
+
+    asyncio.run(store_it())
+
+
+def test_documents_outlast_their_sealing_key_and_are_exported_and_checked(site, pmp, monkeypatch, tmp_path):
+    monkeypatch.setenv("PMP_SEALING_KEYS", json.dumps(SETTINGS["sealing_keys"]))
+    assert pmp("migrate")[0] == 0
+    store_document(b"first")
+    store_document(b"second")
+    assert listed(pmp)["k1"]["needed_by"] == {"document_parts": 2}
+    install(monkeypatch, pmp("keys", "new")[1])
+    report_keys, sealing_keys = pmp("keys", "retire", "k1")[1].splitlines()
+    install(monkeypatch, sealing_keys)
+    assert "needed by parts of registration documents: 2" in at_startup(monkeypatch)
+    install(monkeypatch, report_keys)
+    assert json.loads(pmp("prove", "--json")[1])["key_faults"] == []
+
+    number(site, "UPDATE document_parts SET content = substr(content, 2) WHERE no = 2")
+    assert "cannot decrypt 1 of the parts" in json.loads(pmp("prove", "--json")[1])["key_faults"][0]
+    export = ("export", "documents", str(tmp_path / "out"), "--why", "Move", "--json")
+    assert json.loads(pmp(*export)[1]) == {"what": "documents", "written": 1, "left_out": 1}
+    files = {file.name: (file.read_bytes(), file.stat().st_mode & 0o777) for file in (tmp_path / "out").iterdir()}
+    assert files == {hashlib.sha256(b"first").hexdigest(): (b"first", 0o600)}
+    assert "already exists" in "".join(pmp(*export)[1:])
 
 
 def test_a_wrong_value_is_tried_on_each_kind_of_data_and_is_not_retired(old_site, pmp, monkeypatch):

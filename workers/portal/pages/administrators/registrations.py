@@ -135,11 +135,16 @@ async def _render_registration(
 
 async def _detect_preview_types(context: RequestContext, registration: ListedRegistration) -> dict[str, str | None]:
     """Return the media type of each current document's stored copy, by its ID. Another portal's document may have none."""
-    folder = context.site.settings.documents
     return {
-        uploaded.document_id: await asyncio.to_thread(documents.detect_stored_type, folder, uploaded.sha256)
+        uploaded.document_id: await _detect_preview_type(context, uploaded)
         for uploaded in registration_parts.current_documents(registration)
     }
+
+
+async def _detect_preview_type(context: RequestContext, uploaded: ListedDocument) -> str | None:
+    if uploaded.is_stored:
+        return uploaded.media_type if uploaded.media_type in documents.EXTENSIONS else None
+    return await asyncio.to_thread(documents.detect_stored_type, context.site.settings.documents, uploaded.sha256)
 
 
 def _build_decision_actions(context: RequestContext) -> list[FormAction]:

@@ -15,14 +15,16 @@ import structlog
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
+from messages.errors import PmpError
 from messages.list import ListedDocument, ListedRegistration
 from messages.lists.programme import ListedProgramme, OfferedRole
 from messages.registration import Applicant, RegistrationDocumentReceived
-from workers.portal import documents, wording
+from workers.portal import document_transfer, documents, wording
 from workers.portal.fields import Choice, Date, Field, File, Group, Text
 from workers.portal.form_data import FormData
 from workers.portal.forms import Form
 from workers.portal.request_context import RequestContext
+from workers.portal.sending import Refused
 from workers.portal.specialties import SPECIALTY
 from workers.portal.text_input import parse_addresses
 
@@ -223,7 +225,7 @@ def build_upload_form(context: RequestContext, registration: ListedRegistration,
 
 
 async def process_upload(context: RequestContext, form: Form | None, registration: ListedRegistration) -> bool:
-    """Store the posted file, and then register it with the back end. Return whether both succeeded."""
+    """Send the posted file to the back end, and then add it to the registration. Return whether both succeeded."""
     if form is None or not form.is_valid:
         return False
     content = form.values["file"].content
@@ -231,9 +233,9 @@ async def process_upload(context: RequestContext, form: Form | None, registratio
         form.fail(f"The file must be a PDF, JPEG or PNG. {documents.get_conversion_advice(content)}", "file")
         return False
     try:
-        sha256 = await asyncio.to_thread(documents.store_document, context.site.settings.documents, content)
-    except OSError as error:
-        log.error("document_not_kept", error=type(error).__name__)
+        sha256 = await document_transfer.upload(context.site.publisher, content)
+    except (PmpError, Refused) as error:
+        log.error("document_not_kept", error=error.answer.code if isinstance(error, Refused) else type(error).__name__)
         context.status = 503
         form.fail("We could not save the file because of a system error. Please try again later.", "file")
         return False
@@ -257,12 +259,13 @@ def describe_location(document: ListedDocument) -> str:
 
 
 async def find_download_ids(context: RequestContext, uploads: Iterable[ListedDocument]) -> set[str]:
-    """Return the IDs of the documents that this portal received, or of which it has a copy."""
+    """Return the IDs of the documents that this portal received, or of which there is a copy."""
     folder = context.site.settings.documents
     return {
         upload.document_id
         for upload in uploads
-        if not describe_location(upload)
+        if upload.is_stored
+        or not describe_location(upload)
         or await asyncio.to_thread(documents.detect_stored_type, folder, upload.sha256) is not None
     }
 
@@ -274,7 +277,7 @@ async def download(context: RequestContext, registration: ListedRegistration) ->
     )
     if document is None:
         raise HTTPException(404)
-    content = await asyncio.to_thread(documents.load_document, context.site.settings.documents, document.sha256)
+    content = await document_transfer.download(context, registration.registration_id, document)
     if content is None:
         log.warning("document_not_found")
         context.status = 404
