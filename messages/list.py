@@ -432,8 +432,10 @@ class Submission(Shown):
     ``fill`` and ``zero_days`` are returned only to users, not to senders, and only for a submission about one pharmacy.
     ``fill`` is the record that a contact entered, until a later submission changes it. ``zero_days`` has the first and
     last day of each zero report. ``entered_by`` is the email address of the contact who submitted it through a portal.
+    ``message_id`` is the ID with which the sender sent it, and is returned only to those who read that sender's list.
     """
 
+    message_id: str | None = None
     transaction: str
     file_name: str
     received_at: Moment

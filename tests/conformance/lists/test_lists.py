@@ -212,6 +212,25 @@ async def own_list(office: SearchOffice, name: str, sender: str = "pharmacy") ->
     return json.loads(json.dumps(outcome.result))["items"]  # type: ignore[no-any-return]
 
 
+async def test_a_sender_finds_each_submission_by_its_own_message_id(office: SearchOffice) -> None:
+    async def find(only=None, sender="pharmacy"):
+        outcome = await office.send(DispensationListRequested(list="submissions", only=only), sender=sender)
+        return [(item["message_id"], item["transaction"]) for item in outcome.result["items"]]
+
+    for sender, message_id, number in [("pharmacy", "m1", "D1"), ("pharmacy", "m2", "D1"), ("another", "m1", "D2")]:
+        body = json.dumps({"transaction": number, "records": [record(message_id)]})
+        await office.send(DispensationRecordsSubmitted.model_validate_json(body), sender=sender, message_id=message_id)
+    assert await find() == await find("D1") == [("m2", "D1"), ("m1", "D1")]
+    assert await find("m1") == [("m1", "D1")]
+    assert await find("m1", sender="another") == [("m1", "D2")]
+    assert await find("m2", sender="another") == []
+
+    columns = "seq, sender, message_id, kind, body_bytes, received_at"  # Retention keeps these of an old message.
+    await change(office.store, f"INSERT INTO origins ({columns}) SELECT {columns} FROM inbox WHERE message_id = 'm1'")
+    await change(office.store, "DELETE FROM inbox WHERE message_id = 'm1'")
+    assert await find("m1") == [("m1", "D1")]
+
+
 async def test_a_pharmacy_reads_its_reports_and_corrects_one_record(office: SearchOffice) -> None:
     """The correction closes the error. The person who gets the reports reads the same lists in the portal."""
     await office.send(
