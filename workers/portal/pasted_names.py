@@ -106,18 +106,15 @@ def _read_known_order(last_words: list[str], given_words: list[str], *, first_na
 
 def _read_without_comma(words: list[str], *, is_last_first: bool) -> Name:
     """Take the first or the last name that is written out for the last name."""
-    names = (
-        words if len(_drop_initials(words)) == 2 else join_particles(words)
-    )  # In "Van Nguyen", the particle is a name.
-    spelled = _drop_initials(names)
+    # In "Van Nguyen", the particle is a name.
+    names = words if len(_drop_initials(words)) == 2 else join_particles(words)
+    spelled = [position for position, name in enumerate(names) if not is_initial(name)]
     if len(spelled) < 2:
         raise Mistake(_INCOMPLETE)
     if len(spelled) > 3:
         raise Mistake(_TOO_MANY_WORDS)
     last = spelled[0] if is_last_first else spelled[-1]
-    given = names.copy()
-    given.remove(last)
-    return _read_known_order([last], given)
+    return _read_known_order([names[last]], given_words=names[:last] + names[last + 1 :])
 
 
 def _list_spelled_names(words: list[str]) -> list[str]:

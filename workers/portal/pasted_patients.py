@@ -33,8 +33,8 @@ _CHARS_MAX: Final = 100_000
 """This leaves a thousand characters for each row's other columns."""
 _SHOWN_CHARS_MAX: Final = 120
 _DAY_FIRST_LABEL: Final = re.compile(r"\bdd[-/. ]?mm[-/. ]?yy", re.IGNORECASE)
-_SEX: Final = re.compile(r"(?<![a-z])(?:(?P<female>f|female)|m|male)(?![a-z])", re.IGNORECASE)
-"""The cell may have the age too, as in "68 y.o. / F"."""
+_SEX: Final = re.compile(r"(?<![a-z])(?:f|female|m|male)(?![a-z]|[./]o)", re.IGNORECASE)
+"""The cell may have the age too, as in "68 y.o. / F" or "18 m.o. / F"."""
 _NO_MIDDLE_NAME: Final = ("nmn", "nmi", "none", "na")
 
 
@@ -158,13 +158,13 @@ def _read_row(entry: Entry, today: date, *, is_day_first: bool) -> PastedRow:
 
 def _build_patient(entry: Entry, name: Name, born_on: date) -> Criteria:
     has_own_middle_name = entry.middle_name.casefold() not in _NO_MIDDLE_NAME and is_name(entry.middle_name)
-    sex = _SEX.search(entry.sex)
+    sexes = {sex[0].upper() for sex in _SEX.findall(entry.sex)}
     return Criteria(
         last_name=name.last,
         first_name=name.first,
         middle_name=entry.middle_name if has_own_middle_name else name.middle,
         date_of_birth=born_on,
-        gender=None if sex is None else "F" if sex["female"] else "M",
+        gender="F" if sexes == {"F"} else "M" if sexes == {"M"} else None,
     )
 
 

@@ -150,6 +150,11 @@ def test_two_ditto_marks_hide_no_row():
         ("Last\tFirst\tMI\tSex\tDOB\nBrown\tRobert\tP\tMale", "Brown|Robert|P|M"),
         ("Patient\tMiddle name\tAge/Sex\tDOB\nRivera, Ana\tNMN\t55 y.o. / F", "Rivera|Ana||F"),
         ("Patient\tSex\tDOB\nRivera, Ana\tX", "Rivera|Ana||"),
+        ("Patient\tAge/Sex\tDOB\nRivera, Ana\t18 m.o. / F", "Rivera|Ana||F"),
+        ("Patient\tAge/Sex\tDOB\nRivera, Ana\t18 m/o", "Rivera|Ana||"),
+        ("Patient\tGender\tDOB\nRivera, Ana\tMale-to-Female", "Rivera|Ana||"),
+        ("Mohamed Ali Mohamed", "Mohamed|Mohamed|Ali|"),
+        ("Thomas J Thomas", "Thomas|Thomas|J|"),
     ],
 )
 def test_a_name_is_read_once_into_the_fields_of_a_search(text, expected):
