@@ -16,6 +16,7 @@ from handlers.dispensing.checks.former_numbers import resolve_former_numbers
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import (
     OTHER_OWNER,
+    OUTDATED,
     UNKNOWN_REVISED,
     UNKNOWN_VOIDED,
     PharmacyRegistration,
@@ -31,6 +32,7 @@ from store.contract import Transaction
 from store.dispensing import dispensations, submissions
 from store.dispensing.dispensations import Content
 from store.dispensing.equivalent_keys import EquivalentRecord, is_other_patient, load_active_equivalents
+from store.dispensing.order import MessageOrder, MessageStamp
 from store.fill_rows import RecordKey
 
 _ALREADY_STORED: Final = Finding("R30", "DSP02")
@@ -52,7 +54,7 @@ async def refuse_unless_all_apply(
     errors = ErrorCollector(submission.rules, submission.report.faults, submission.report.faults_total)
     voided_keys: Sequence[RecordKey] = ()
     if context.message.is_correction or not await _may_close_errors(context, submission, registrations):
-        voided_keys = await _report_conflicts(context.tx, submission, registrations, errors)
+        voided_keys = await _report_conflicts(context, submission, registrations, errors)
 
     # The remaining checks store nothing, and only a refusal uses their report.
     as_failed = _mark_as_failed(submission, errors)
@@ -95,9 +97,14 @@ async def _may_close_errors(
 
 
 async def _report_conflicts(
-    tx: Transaction, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration], errors: ErrorCollector
+    context: AnyContext,
+    submission: ParsedSubmission,
+    registrations: Sequence[PharmacyRegistration],
+    errors: ErrorCollector,
 ) -> list[RecordKey]:
     """Fail the file for each record that cannot do what its status says. Return the stored keys that it would void."""
+    tx, stamp = context.tx, MessageStamp(submission.created_at, context.seq)
+    has_new_record = any(run.status == "new" for run in submission.runs)
     # A record may belong under one of its pharmacy's former numbers.
     relocated = await resolve_former_numbers(tx, submission.runs, registrations, is_from_form=True)
     targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
@@ -112,7 +119,11 @@ async def _report_conflicts(
         for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
             key = None if target is None else _choose_key(target, equivalents[target.identity])
             lacks_ingredients = sent.product_id.startswith(COMPOUND_ID_PREFIX) and not sent.ingredients
-            if conflict := _NO_INGREDIENTS if lacks_ingredients else _find_conflict(run.status, key, active_keys):
+            conflict = _NO_INGREDIENTS if lacks_ingredients else _find_conflict(run.status, key, active_keys)
+            is_replaced = run.status == "void" and has_new_record and conflict is None
+            if is_replaced and key is not None and await _is_void_outdated(tx, key, stamp):
+                conflict = OUTDATED
+            if conflict:
                 errors.note(
                     conflict,
                     line,
@@ -125,6 +136,13 @@ async def _report_conflicts(
                 active_keys.discard(key)
                 voided_keys.append(key)
     return voided_keys
+
+
+async def _is_void_outdated(tx: Transaction, key: RecordKey, void: MessageStamp) -> bool:
+    """Return whether a later message about the record has overtaken its void, so that the record would stay active."""
+    (last,) = (version.said for version in (await dispensations.lock_last_versions(tx, [key])).values())
+    order = await MessageOrder.among(tx, [last.seq, void.seq])
+    return not order.surely_follows(void, last) and order.sort_by_effect([last, void], changes=[void])[-1] != void
 
 
 def _choose_key(record: Content, equivalents: Mapping[RecordKey, EquivalentRecord]) -> RecordKey:

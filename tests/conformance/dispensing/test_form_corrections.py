@@ -1,8 +1,9 @@
 """A correction from a web form changes only what was typed (rule 49)."""
 
 import json
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
-from datetime import date
+from datetime import date, timedelta
 
 import pytest
 
@@ -10,9 +11,10 @@ from handlers.outcomes import Done
 from handlers.patients.originals import read_ingredients, read_whole_original
 from messages.asap.table import get_segment_fields
 from messages.dispensation import DispensationFileUploaded, DispensationRecordSubmitted
-from messages.dispenser import DispenserChanged
+from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.form_file import build_records, write_file
 from tests.helpers.databases import rows
+from tests.helpers.late_messages import LateMessageOffice
 from tests.helpers.pharmacy_files import NERVE, OPIOID, PHARMACY, dispensing, file, hand_in, json_record, register
 from tests.helpers.seeds import SerialNumbers
 from tests.unit.handlers.bench import HandlerBench, example_programme
@@ -180,3 +182,35 @@ async def test_a_correction_is_about_one_fill(bench, statuses):
     before = await report(bench)
     refusal = await send(bench, [KEY | {"DSP01": status} for status in statuses], is_correction=True)
     assert (refusal.code, refusal.field, await active(bench)) == ("not_valid", "content", before)
+
+
+@pytest.mark.parametrize("overtaken_by", [None, "00", "01"], ids=["alone", "repetition", "revision"])
+async def test_a_late_correction_never_doubles_its_fill(store, overtaken_by):
+    async def upload(status):
+        content = file(f"T{next(TRANSACTIONS)}", dispensing("4410", status), created_at=office.now)
+        await office.accept(DispensationFileUploaded(contact=CONTACT, content=content))
+        office.now += timedelta(minutes=5)
+
+    with ThreadPoolExecutor(1) as threads:
+        office = LateMessageOffice(store, threads)
+        await office.accept(
+            DispenserRegistered(
+                dea=DEA, name="A", dispenser_kind="pharmacy", contact_email=CONTACT, submitters=("portal",)
+            )
+        )
+        await upload("00")
+        records = build_records(KEY, KEY | {"DSP08": None, "DSP09": "20"})
+        content = write_file(DEA, records, number="F", made_at=office.now)
+        late = await office.fail(
+            DispensationFileUploaded(contact=CONTACT, content=content, is_from_form=True, is_correction=True)
+        )
+        office.now += timedelta(minutes=5)
+        if overtaken_by:
+            await upload(overtaken_by)
+        reply = await office.run_again(late)
+
+    quantity, outcome = ("30", "refused") if overtaken_by else ("20", "corrected")
+    assert await rows(store, "SELECT quantity FROM dispensations WHERE state = 'active'") == [(quantity,)]
+    assert ("R33" in [fault["check"] for fault in reply.result["faults"]]) == bool(overtaken_by)
+    ((facts,),) = await rows(store, "SELECT facts FROM outbox WHERE name = 'submission.fill_report'")
+    assert json.loads(facts)["outcome"] == outcome
