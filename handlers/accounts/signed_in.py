@@ -10,7 +10,7 @@ from typing import Literal
 from handlers.context import Context
 from handlers.program.roles import History, Role
 from handlers.rights.administrators import is_address_listed, is_administrator
-from handlers.rights.patients import find_delegate_access
+from handlers.rights.patients import find_delegate_access, is_off_roster
 from handlers.rights.review_duty import has_review_duty, lacks_needed_npi
 from handlers.rights.users import has_full_access, is_barred, needs_confirmation
 from messages.session import Right, SignedIn
@@ -63,7 +63,7 @@ async def _describe_account_user(context: Context, account: Account, seconds_lef
         role=account.role,
         history=history,
         rights=permissions,
-        grounds=await _list_grounds(context, account.account_id, role),
+        grounds=await _list_grounds(context, account, role),
         has_prescriber_number=has_prescriber_number,
         is_npi_missing=is_npi_missing,
         is_limited=is_limited,
@@ -89,14 +89,17 @@ async def _find_report_access(context: Context, account_id: str, role: Role) -> 
     return "animals" if "animals" in histories else "none"
 
 
-async def _list_grounds(context: Context, account_id: str, role: Role) -> tuple[str, ...] | None:
-    """Return texts of which one disappears whenever a link, case or approval of this user ends (rules 23, 97)."""
+async def _list_grounds(context: Context, account: Account, role: Role) -> tuple[str, ...] | None:
+    """Return texts of which one disappears whenever a link, case, approval or place on a roster ends (rules 8, 23, 97)."""
+    grounds: list[str] = []
     if role.is_delegate:
-        links = await delegates.list_supervisors(context.tx, account_id)
-        return tuple(f"supervisor {link.supervisor_id}" for link in links if link.is_in_force)
+        links = await delegates.list_supervisors(context.tx, account.account_id)
+        grounds += [f"supervisor {link.supervisor_id}" for link in links if link.is_in_force]
     if role.queries == "with_case":
-        return (f"{await approvals.count_ended(context.tx, account_id)} ended",)
-    return None
+        grounds.append(f"{await approvals.count_ended(context.tx, account.account_id)} ended")
+    if role.agency_list and not await is_off_roster(context, account):
+        grounds.append("on roster")
+    return tuple(grounds) or None
 
 
 def _mfa_status(*, is_enrolled: bool, is_required: bool) -> Literal["enrolled", "needed", "none"]:
@@ -117,7 +120,7 @@ async def _describe_launch_user(context: Context, account: Account, seconds_left
         address=account.email,
         role=account.role,
         history=await _find_report_access(context, account.account_id, role),
-        grounds=await _list_grounds(context, account.account_id, role),
+        grounds=await _list_grounds(context, account, role),
         terms_to_accept=new_terms.version if new_terms else None,
         seconds_left=seconds_left,
     )

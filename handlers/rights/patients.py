@@ -9,10 +9,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from handlers.context import AnyContext
+from handlers.context import AnyContext, Context
 from handlers.outcomes import Refuse
 from handlers.program.roles import History, Role
 from handlers.rights.users import Actor, has_full_access, require_active_account, resolve_actor
+from store.accounts.accounts import Account
 from store.history import approvals, requests, role_changes
 from store.history.requests import Request
 from store.registration import agencies, registrations
@@ -122,14 +123,20 @@ async def check_request_reader(context: AnyContext, account_id: str, field: str)
     await _check_roster(context, account_id)
 
 
-async def _check_roster(context: AnyContext, account_id: str) -> None:
-    """Refuse a user who is missing from the agency's roster, until an administrator has decided about that (rule 8)."""
-    account = await require_active_account(context, account_id, field="requester")
+async def is_off_roster(context: Context, account: Account) -> bool:
+    """Return whether a user is missing from the agency's roster, and no administrator has decided about that yet."""
     listed_roles = context.programme.roles.needing_agency_list()
     if account.role not in listed_roles:
-        return
+        return False
     calendar = agencies.Calendar(context.policy.first_day, context.today)
-    if await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar):
+    return bool(
+        await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar)
+    )
+
+
+async def _check_roster(context: AnyContext, account_id: str) -> None:
+    """Refuse a user who is missing from the agency's roster, until an administrator has decided about that (rule 8)."""
+    if await is_off_roster(context, await require_active_account(context, account_id, field="requester")):
         text = (
             "You are not on your agency's current roster. You can retrieve reports again once the program office has "
             "confirmed your eligibility (rule 8)."

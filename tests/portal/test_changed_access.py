@@ -5,6 +5,7 @@ import pytest
 from handlers.context import Context
 from handlers.program.roles import load_roles
 from handlers.rights.administrators import list_administrator_addresses
+from messages.approval import ApprovalAgencyListReceived
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateUnlinked
 from messages.history import HistoryRequestDecided, HistoryRequested
@@ -91,8 +92,8 @@ async def test_a_report_can_be_reloaded_until_the_delegate_is_removed(portal):
     assert "Quillfeather" not in (await browser.open(report_url)).text
 
 
-@pytest.mark.parametrize("is_taken_back", [True, False], ids=["approval taken back", "case closed"])
-async def test_a_report_can_be_reloaded_until_its_approval_ends(portal, is_taken_back):
+@pytest.mark.parametrize("end", ["approval taken back", "case closed", "off the roster"])
+async def test_a_report_can_be_reloaded_until_its_approval_ends(portal, end):
     officer = await portal.person(OFFICER)
     await fills(portal, await portal.person(), "Maria", "Quillfeather")
     patient = {"first_name": "Maria", "last_name": "Quillfeather", "date_of_birth": BORN_ON}
@@ -104,8 +105,13 @@ async def test_a_report_can_be_reloaded_until_its_approval_ends(portal, is_taken
     report_url = str((await browser.press("Retrieve report")).response.url)
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-2")
     assert "Elm Street" in (await browser.open(report_url)).text
-    if is_taken_back:
+    if end == "approval taken back":
         await portal.does(HistoryRequestDecided, **decision, decision="deny", takes_back=True)
+    elif end == "off the roster":
+        await portal.does(
+            ApprovalAgencyListReceived, administrator=ADMINISTRATOR, agency=officer.form["agency_name"], persons=[],
+            official_name="Lee Chief", official_title="Chief", sent_on=portal.today,
+        )  # fmt: skip
     else:
         await portal.does(ReviewCaseClosed, account_id=officer.id, case_number="26-1")
     assert "Elm Street" not in (await browser.open(report_url)).text
