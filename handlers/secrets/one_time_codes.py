@@ -35,11 +35,6 @@ def is_recovery_code(text: str) -> bool:
     return _RECOVERY_CODE.fullmatch(text) is not None
 
 
-def generate_code(seed: str, timestamp: datetime) -> str:
-    """Return the code that an app shows at this moment."""
-    return _make_totp(seed).generate(timestamp.timestamp()).decode()
-
-
 def find_time_step(seed: str, code: str, timestamp: datetime) -> int | None:
     """Return the 30-second time step in which a code is valid, or None.
 

@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountEmailChangeConfirmed, AccountLoginAttempted
 from messages.approval import ApprovalAdministratorDecided
 from messages.dispensation import DispensationZeroReported
@@ -18,6 +17,7 @@ from tests.access.email_checks import check_assurances, check_last_emails, check
 from tests.access.story import Story, Subjects
 from tests.access.waits import check_waits
 from tests.correction.site import StepFailed
+from tests.helpers.authenticator import generate_code
 from tests.simulation.story.cast import EXAMINER
 from tests.simulation.story.script import CHIEF, on
 

@@ -1,9 +1,9 @@
 """Short functions to sign in on the bench, with or without a second factor."""
 
 from handlers.outcomes import Refuse
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded, AccountLoginAttempted
 from messages.session import SessionChecked, SignedIn, session_hash
+from tests.helpers.authenticator import generate_code
 from tests.unit.handlers.bench import PASSWORD
 
 SEED = "GEZDGNBVGY3TQOJQGEZDGNBVGY3TQOJQ"

@@ -4,8 +4,8 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountFactorAdded
+from tests.helpers.authenticator import generate_code
 from tests.helpers.databases import change
 from tests.helpers.sessions import RECOVERY_CODES, SEED
 from tests.portal.people import ADMIN, OFFICER

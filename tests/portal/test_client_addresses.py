@@ -7,8 +7,8 @@ import httpx2
 import pytest
 from structlog.testing import capture_logs
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.ticket import TicketOpened
+from tests.helpers.authenticator import generate_code
 from tests.portal.in_process import portal_in
 from tests.portal.people import DELEGATE
 from tests.portal.searches import MARIA

@@ -2,9 +2,9 @@
 
 import pytest
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountSuspended
 from messages.ticket import TicketOpened
+from tests.helpers.authenticator import generate_code
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.sign_in_steps import NEW, key_of, publish

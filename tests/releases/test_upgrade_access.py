@@ -7,7 +7,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.secrets.one_time_codes import generate_code
+from tests.helpers.authenticator import generate_code
 from tests.releases.stores import story
 from tests.releases.stores.copies import upgraded
 

@@ -6,7 +6,6 @@ from base64 import b32encode
 from datetime import timedelta
 from typing import Any
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import (
     AccountEmailChangeConfirmed,
     AccountEmailChangeRequested,
@@ -21,6 +20,7 @@ from tests.access import exceptions
 from tests.access.cast import Account, AddressLink, Password
 from tests.access.steps.step import is_active, step
 from tests.access.story import Story
+from tests.helpers.authenticator import generate_code
 from tests.simulation.story.script import CHIEF
 
 _RECOVERY_CODES = " ".join(f"RECOVERYCODE000{digit}" for digit in range(10))

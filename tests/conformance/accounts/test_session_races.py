@@ -8,13 +8,13 @@ import pytest
 
 from handlers.outcomes import Done
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountLoginAttempted, AccountPasswordSet
 from messages.session import SessionLinkOpened, SessionLinkRequested, session_hash
 from store.accounts import factors, sessions
 from tests.conformance.races import settled
 from tests.conformance.registration.walks import bench_on
 from tests.helpers.account_life import ROBIN, forget_traces, reset, secret_link
+from tests.helpers.authenticator import generate_code
 from tests.helpers.contexts import QUICK_HASHER
 from tests.helpers.sessions import RECOVERY_CODES, SEED, factor_added, sign_in, who
 from tests.unit.handlers.bench import PASSWORD

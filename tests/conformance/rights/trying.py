@@ -12,10 +12,10 @@ import pytest
 from handlers.context import PrepareContext
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
-from handlers.secrets.one_time_codes import generate_code
 from messages.envelope import Envelope
 from messages.message import kinds, sealed_fields
 from tests.conformance.rights.people import CASE, PROGRAMME, SUPERVISORS, address
+from tests.helpers.authenticator import generate_code
 from tests.helpers.contexts import handler_context
 from tests.helpers.histories import a_key
 from tests.helpers.records import NOW

@@ -4,8 +4,8 @@ from datetime import date, timedelta
 
 from playwright.async_api import expect
 
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountTermsPublished
+from tests.helpers.authenticator import generate_code
 from tests.portal.chromium import check, fill, press
 from tests.portal.people import ADMINISTRATOR
 

@@ -37,7 +37,7 @@ from messages.envelope import JSON, Envelope
 from notifier.folder import FolderTransport
 from workers.settings import Settings
 
-from handlers.secrets.one_time_codes import generate_code
+from tests.helpers.authenticator import generate_code
 from messages.answer_sealing import make_key, open_sealed, public_part
 from store.dispensing import publishers
 from store.messaging import backlog

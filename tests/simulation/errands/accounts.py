@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from dataclasses import replace
 
-from handlers.secrets.one_time_codes import generate_code
 from messages import account as a
 from messages import session as s
+from tests.helpers.authenticator import generate_code
 from tests.simulation.errands import errand
 from tests.simulation.office import ErrandOffice, expect_equal
 from tests.simulation.story.accounts import NEW_TERMS_DAY

@@ -8,11 +8,12 @@ import pytest
 from handlers.outcomes import DONE, Done
 from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
-from handlers.secrets.one_time_codes import find_time_step, generate_code
+from handlers.secrets.one_time_codes import find_time_step
 from messages.account import AccountDeactivated, AccountFactorRemoved, AccountLoginSucceeded
 from messages.session import SessionCodeEntered, session_hash
 from store.accounts import factors
 from tests.helpers.account_life import ROBIN, open_as, reset, suspension
+from tests.helpers.authenticator import generate_code
 from tests.helpers.every_row import every_row
 from tests.helpers.sessions import RECOVERY_CODES, SEED, factor_added, sign_in, who
 from tests.unit.handlers.bench import PASSWORD

@@ -9,7 +9,6 @@ from pathlib import Path
 import pytest
 
 from handlers.program.publishers import Publishers, build_full_permissions
-from handlers.secrets.one_time_codes import generate_code
 from messages.account import AccountLoginAttempted, AccountLoginSucceeded
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateUnlinked
@@ -18,6 +17,7 @@ from messages.errors import BrokerAway, Malformed, NotAuthorised
 from messages.sheets.column_map import ColumnMap
 from messages.sheets.tables import ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS
 from store.operations import overview
+from tests.helpers.authenticator import generate_code
 from tests.helpers.people import OFFICER, own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, review, rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher
