@@ -69,7 +69,9 @@ class Story(SearchOffice):
         self.now = START + day * DAY
         key = make_key()
         message = ListRequested(list="reviews_due", reader="SAM", state="open", answer_key=public_part(key))
-        return ListPage.model_validate_json(open_sealed((await self.send(message)).result["sealed"], key)).items
+        page = ListPage.model_validate_json(open_sealed((await self.send(message)).result["sealed"], key))
+        assert page.total == len({row.patient.patient_id for row in page.items})
+        return page.items
 
     async def _list_days(self, query):
         return sorted((date.fromisoformat(day) - on(0)).days for (day,) in await rows(self.store, query))
