@@ -69,6 +69,7 @@ async def _jumps_ten_days(stage):
     for command in (["prove"], ["backup", str(stage.site.folder / "night.db")]):
         assert (await stage.pmp(*command))[0] == 0
     await stage.start("run")
+    await settled(stage, apart_from={"clock_wrong"})  # The queues are ten days behind until the workers have read them.
 
 
 MISHAPS = (
