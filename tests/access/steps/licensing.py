@@ -171,7 +171,9 @@ async def load_license_list(story: Story, account: Account, status: str, expires
 def _can_renew(story: Story, account: Account) -> bool:
     if not (account.is_open and _has_csp(story, account)):
         return False
-    return account.credentials["csp"].value.assess(story.site.today) != "sanctioned"
+    csp = account.credentials["csp"].value
+    never_expires = csp.last_valid_on is not None and csp.last_valid_on.year == date.max.year
+    return not never_expires and csp.assess(story.site.today) != "sanctioned"
 
 
 @step(AccountRenewalRecorded, when=_can_renew)

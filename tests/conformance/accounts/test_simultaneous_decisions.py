@@ -242,7 +242,8 @@ async def test_waiting_decisions_leave_connections_for_a_sign_in(site):
     async with asyncio.timeout(20), asyncio.TaskGroup() as tasks:
         tasks.create_task(holder.write(decisions.lock))
         await holder.paused.wait()
-        site.office.processor.programme = site.bench.programme
+        without_mfa = site.bench.programme.policy.model_copy(update={"second_factor_required": False})
+        site.office.processor.programme = replace(site.bench.programme, policy=without_mfa)
         waiting = [tasks.create_task(site.office.send(report_csp("active"))) for _ in range(8)]
         try:
             await wait_until_done_or_blocked(site.store, waiting[0])

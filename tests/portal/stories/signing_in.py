@@ -5,6 +5,7 @@ from datetime import date, timedelta
 from playwright.async_api import expect
 
 from messages.account import AccountTermsPublished
+from messages.list import ListRequested
 from tests.helpers.authenticator import generate_code
 from tests.portal.chromium import check, fill, press
 from tests.portal.people import ADMINISTRATOR
@@ -34,13 +35,16 @@ async def shows(page, words):
 
 
 async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(site):
-    # Both versions are older than those of `pmp up`, so other stories do not notice them.
-    for year in (2019, 2020):
+    # The doctor has agreed to a version that is not in force, so other stories notice nothing.
+    versions = {"2099": date(2099, 1, 1)}
+    if not (await site.does(ListRequested, list="terms")).result["items"]:
+        versions["2020"] = date(2020, 1, 1)
+    for version, effective_on in versions.items():
         await site.does(
-            AccountTermsPublished, version=str(year), effective_on=date(year, 1, 1), administrator=ADMINISTRATOR,
+            AccountTermsPublished, version=version, effective_on=effective_on, administrator=ADMINISTRATOR,
             text="Search only for your own patients.",
         )  # fmt: skip
-    doctor, page = await site.person(agrees_to="2019"), await site.browser()
+    doctor, page = await site.person(agrees_to="2099"), await site.browser()
     await page.goto("/sign-in")
     await check(page)
     await press(page, "Reset your password")
