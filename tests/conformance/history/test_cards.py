@@ -96,7 +96,8 @@ async def test_rule_101_no_encrypted_answer_brings_the_registry_to_a_patient(off
         key = make_key()
         who, *others = kinds()[kind].acted_by
         sample = json.loads((SAMPLES / f"{kind}.json").read_text())
-        body = {name: value for name, value in sample.items() if name not in others}
+        omitted = {name for name in others if not kinds()[kind].model_fields[name].is_required()}
+        body = {name: value for name, value in sample.items() if name not in omitted}
         body |= {who: "registry@example.org" if who == "administrator" else "REGISTRY", "answer_key": public_part(key)}
         outcome = await office.send(kinds()[kind].model_validate_json(json.dumps(body)))
         assert isinstance(outcome, Done | Refuse)

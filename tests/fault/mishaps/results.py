@@ -143,6 +143,9 @@ async def _upgrade(stage):
     await copies.restore("format5", stage.site.store)
     given = json.loads((copies.HERE / "settings.json").read_text())
     stage.site.more |= {"PMP_SEALING_KEYS": json.dumps(given["sealing_keys"]), "PMP_AUDIT_KEY": given["audit_key"]}
+    for command in (["migrate"], ["clock", "--why", "The site has been stopped since that release"]):
+        code, _, errors = await stage.pmp(*command)
+        assert code == 0, errors
     await stage.start("run")
 
 
