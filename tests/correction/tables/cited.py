@@ -151,11 +151,6 @@ IMPORT = (
         _NO_ALERT_REASON,
         values=(ANY, None),
     ),
-    RightDifference(
-        "one alert fewer in the email",
-        rf"emails: \[{facts.SURGEON.email}\]\.(subject|lines\[Please review [34] new clinical alerts .*\])",
-        _NO_ALERT_REASON,
-    ),
 )
 
 
