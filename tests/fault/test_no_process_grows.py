@@ -1,6 +1,8 @@
 """No process keeps anything from a round of its periodic tasks."""
 
+import sqlite3
 from collections import Counter
+from contextlib import closing
 from datetime import datetime, timedelta
 
 import pytest
@@ -66,6 +68,8 @@ async def test_no_process_grows_with_the_rounds_of_its_periodic_tasks(file_site)
     now = datetime.now(Policy().zone)
     # All daily jobs are due by this hour. The warm-up includes a new year, so it fills the caches of the rarer jobs too.
     first_evening = datetime(now.year + 1, 12, 28, 22, tzinfo=now.tzinfo)
+    with closing(sqlite3.connect(site.store, timeout=60)) as database, database:  # `pmp clock` would store this.
+        database.execute("INSERT INTO confirmed_dates VALUES (?)", [first_evening.date().isoformat()])
     await rounds.play_rounds(site.folder, 1, first_evening - now)
     await census.request_census(site.folder)  # The first census fills some caches of its own.
 
