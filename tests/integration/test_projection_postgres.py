@@ -130,7 +130,7 @@ async def test_any_interleaving_of_workers_is_read_whole(store: PostgresStore) -
     assert await read(store) == sorted(f"{number}{one}" for number in range(1, 5) for one in range(10))
 
 
-@pytest.mark.parametrize(("module", "query"), [(identities, "candidates"), (fills, "of_keys")])
+@pytest.mark.parametrize(("module", "query"), [(identities, "load_candidates"), (fills, "load_by_patient_keys")])
 async def test_a_history_loses_no_fill_that_the_projection_reads_meanwhile(
     store: Store, monkeypatch: pytest.MonkeyPatch, module: object, query: str
 ) -> None:
@@ -139,6 +139,7 @@ async def test_a_history_loses_no_fill_that_the_projection_reads_meanwhile(
     read = getattr(module, query)
 
     async def overtaken(*arguments: object, **options: object) -> object:
+        monkeypatch.setattr(module, query, read)
         found = await read(*arguments, **options)
         await SearchOffice(store).read_all()
         return found
