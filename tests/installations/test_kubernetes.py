@@ -224,7 +224,8 @@ def test_the_manifests_run_a_site_with_two_workers_and_a_journal(rabbitmq, amqp_
 @pytest.mark.long
 def test_sigterm_ends_a_container_that_still_waits_for_its_database(tmp_path):
     cluster = Cluster(tmp_path)
-    cluster.store("pmp", {"pmp.toml": f'store = "postgresql://pmp@127.0.0.1:{free_port()}/pmp"'})
+    keys = f'audit_keys = {{ a1 = "{SEALING_KEY}" }}\nsealing_keys = {{ k1 = "{SEALING_KEY}" }}'
+    cluster.store("pmp", {"pmp.toml": f'store = "postgresql://pmp@127.0.0.1:{free_port()}/pmp"\n{keys}'})
     with cluster.pod("scheduler.yaml").started() as pod:
         pod.wait_for_log("waits_for_store")
         assert pod.stop() == 143
