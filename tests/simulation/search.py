@@ -21,7 +21,9 @@ SEARCHES = frozenset({"history_requests", "search_audits", "searched_names"})
 BODIES = frozenset({"dead_letters", "deferred"})
 WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_history", "patient_alerts"})
 """What people write in tickets, cases and alerts: stored, shown in the portal, and nowhere else (rules 27, 28)."""
-MAY_NUMBER = frozenset({"patient_records", "missed_reviews", "open_errors", "submissions", "outbox", "inbox"})
+MAY_NUMBER = frozenset(
+    {"patient_records", "missed_reviews", "open_errors", "error_subjects", "submissions", "outbox", "inbox"}
+)
 """Prescription numbers alone: what follows the records, and reports to whoever handed them in (rule 47)."""
 _NUMBER = re.compile(r"RXQ\d{7}")
 _EIGHT_DIGITS = re.compile(r"[0-9](?<![0-9a-f][0-9])[0-9]{7}(?![0-9a-f])")  # not within a hash
