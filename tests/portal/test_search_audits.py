@@ -101,6 +101,8 @@ async def test_an_administrator_sees_the_patient_of_another_only_to_decide(porta
     assert (await admin.open("/requests/R-1/mixed-up")).status == 404
     assert "Toby Quill" in (await admin.open("/admin/requests/R-2")).text
     await admin.press("Save decision", {"Your decision": "Approve"})
+    assert "Toby Quill" in (await admin.open("/admin/requests/R-2")).text
+    await admin.press("Take back approval", {"Reason for taking back": "It was the wrong case."})
     assert "Quill" not in (await admin.open("/admin/requests/R-2")).text
 
 
