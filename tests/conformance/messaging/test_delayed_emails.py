@@ -20,6 +20,8 @@ from tests.helpers.reminders import DAY, UNREACHABLE, Practice
 from tests.helpers.site import until
 from tests.unit.handlers.bench import HandlerBench, example_programme
 
+pytestmark = pytest.mark.concurrent
+
 MONDAY = date(2026, 6, 15)
 NEW_ADDRESS = "new@example.org"
 QUOTA = "5.2.0 STOREDRV.Submission.Exception:SubmissionQuotaExceededException"
