@@ -4,6 +4,7 @@ from unittest.mock import AsyncMock
 
 import pytest
 from aiormq.exceptions import ChannelAccessRefused, ChannelPreconditionFailed
+from starlette.requests import Request
 
 from messages.errors import Malformed, NotAuthorised
 from workers.broker.channel import PublishingChannel
@@ -25,7 +26,7 @@ async def publish(monkeypatch, size, error=None):
 async def test_the_large_body_gets_413_and_the_limit(monkeypatch):
     with pytest.raises(Malformed, match="2048 bytes") as refused:
         await publish(monkeypatch, 2049)
-    assert (await on_error(None, refused.value)).status_code == 413
+    assert (await on_error(Request({"type": "http", "query_string": b""}), refused.value)).status_code == 413
 
 
 async def test_another_message_on_the_closed_channel_is_sent_again(monkeypatch):
