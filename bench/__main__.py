@@ -38,7 +38,7 @@ from bench.throttled import throttled
 from bench.versions import versions
 from bench.waiting import waiting
 from bench.write_locks import write_locks
-from workers.local.rabbitmq import private_rabbitmq
+from frontends.local.rabbitmq import private_rabbitmq
 
 Figure = Callable[[Stage, Size], Awaitable[list[Row]]]
 PUBLISHED: Mapping[str, Figure] = {

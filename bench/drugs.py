@@ -22,6 +22,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+from bench.stage import PMP
 from bench.state import person
 from handlers.drugs.derived_fields import complete_drug, is_identified
 from messages.history_report import HistoryReport
@@ -35,7 +36,7 @@ from workers.settings import load_settings
 
 Row = Mapping[str, str]
 Verdict = Literal["right", "marked unknown", "without its number", "wrong without a warning"]
-_PMP = Path(sys.executable).with_name("pmp")
+_PMP = (sys.executable, *PMP)
 _UNITS = {"each": "01", "patch": "01", "mL": "02", "g": "03"}
 _HIDDEN = "NALOXONE HYDROCHLORIDE"
 """Prescribers do not see it (rule 88)."""
@@ -53,11 +54,11 @@ class Load(NamedTuple):
 def load(code: Path, store: Path, *arguments: Path | str) -> Load:
     """Let a version load files into a new store."""
     environment = os.environ | {"PMP_STORE": str(store), "PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
-    subprocess.run([_PMP, "migrate"], env=environment, cwd=store.parent, check=True, capture_output=True)
+    subprocess.run([*_PMP, "migrate"], env=environment, cwd=store.parent, check=True, capture_output=True)
     said = store.with_suffix(".txt")
     with said.open("wb") as output:
         process = subprocess.Popen(
-            [_PMP, "drugs", "load", *arguments], env=environment, cwd=store.parent, stdout=output, stderr=output
+            [*_PMP, "drugs", "load", *arguments], env=environment, cwd=store.parent, stdout=output, stderr=output
         )
         _, process.returncode, used = os.wait4(process.pid, 0)
     if process.returncode:

@@ -25,6 +25,7 @@ from unittest.mock import patch
 from bench.comparison import in_turn
 from bench.load import FILE_KIND, RECORD_KIND, file_bodies, record_bodies
 from bench.stage import Stage
+from frontends.local.rabbitmq import private_rabbitmq
 from messages.envelope import ASAP, JSON, Envelope
 from messages.errors import Misconfigured
 from messages.message import GROUPS
@@ -35,7 +36,6 @@ from workers.consumer.quarantine import Delivery, Quarantine
 from workers.factory import now, open_store, use_patient_secret
 from workers.infrastructure import logs
 from workers.infrastructure.process import tune_interpreter
-from workers.local.rabbitmq import private_rabbitmq
 from workers.recovery.change_records import ChangeRecordWriter
 from workers.settings import load_settings
 from workers.startup.process import build_processor

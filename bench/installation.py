@@ -19,6 +19,7 @@ from bench import usage
 from bench.configuration import SEALING_KEY, SEALING_KEYS
 from bench.load import FILE_KIND, FILE_QUEUE, file_body, fill, user
 from bench.stage import Process, Stage
+from frontends.local.private import run_private_server
 from handlers.secrets import Vault
 from messages.errors import Misconfigured
 from messages.message import GROUPS
@@ -28,7 +29,6 @@ from store.recovery import journal
 from tests.helpers.databases import change, rows
 from tests.helpers.postgres import own_database
 from workers.factory import now, open_store
-from workers.local.private import run_private_server
 from workers.settings import load_settings
 
 VAULT: Final = Vault({"bench": SEALING_KEY})

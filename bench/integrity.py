@@ -24,13 +24,13 @@ from bench.growth import on_each_engine, store_and_project_files, temporary_site
 from bench.histories import SearchedSite
 from bench.stage import Stage
 from bench.usage import peak_mib
+from frontends.cli import main
 from store.contract import Value
 from store.engines.postgres import PostgresTransaction
 from store.engines.sqlite import SqliteTransaction
 from store.operations import cross_check
 from tests.helpers.databases import change
 from tests.helpers.past_searches import add_past_searches
-from workers.cli import main
 from workers.settings import load_settings
 
 _REPORT_KEYS: Final = {"r1": base64.b64encode(bytes(32)).decode()}

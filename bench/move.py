@@ -19,9 +19,9 @@ from pathlib import Path
 import asyncpg
 
 from bench.usage import peak_mib
+from frontends.cli import main
 from tests.helpers.postgres import own_database, postgres_server
 from tests.releases.stores.copies import HERE, STORES, upgraded
-from workers.cli import main
 
 _RANDOM_KEY = "lower(hex(randomblob(12)))"
 _MULTIPLIED = {

@@ -16,6 +16,8 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 
+from frontends.console.app import console_app
+from frontends.console.sessions import RIGHTS
 from store.statements import statements
 from tests.helpers.clock import Clock
 from tests.helpers.console import site_of
@@ -24,8 +26,6 @@ from tests.helpers.running import runs_well
 from tests.helpers.web import Browser
 from workers.broker.topology import plan_topology
 from workers.settings import load_settings
-from workers.web.console.app import console_app
-from workers.web.console.sessions import RIGHTS
 
 _ROOT = Path(__file__).resolve().parents[1]
 _PERIODS = ("hour", "day", "week")

@@ -27,7 +27,13 @@ from workers.broker.database_marker import DatabaseMarker
 from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS, journal_bindings, plan_topology
 
 _DEADLINE_SECONDS = 600.0
-_PMP = ("-c", "import sys; from workers.cli import main; sys.exit(main())")
+PMP = (
+    "-c",
+    "import os, pathlib, pkgutil, sys, tomllib; "
+    "project = tomllib.loads(pathlib.Path(os.environ['PYTHONPATH'], 'pyproject.toml').read_text())['project']; "
+    "sys.exit(pkgutil.resolve_name(project['scripts']['pmp'])())",
+)
+"""The arguments with which Python runs `pmp` of the checkout in PYTHONPATH, wherever that version keeps it."""
 
 Process = subprocess.Popen[bytes]
 
@@ -42,7 +48,7 @@ class Stage:
     checkout: Path = Path(__file__).resolve().parents[1]
     other: Stage | None = None
     """The version that this one is compared with."""
-    program: Sequence[str] = _PMP
+    program: Sequence[str] = PMP
     """The arguments with which Python runs the long-running commands."""
     has_journal: bool = False
     """Whether the broker has a journal while commands are ``running``."""
@@ -132,7 +138,7 @@ class Stage:
                     await asyncio.sleep(0.05)
             yield processes
 
-    async def complete(self, store: Path | str, *arguments: str, program: Sequence[str] = _PMP, **extra: str) -> None:
+    async def complete(self, store: Path | str, *arguments: str, program: Sequence[str] = PMP, **extra: str) -> None:
         """Run a command of this version, or another program with its code, to the end."""
         with self._python((*program, *arguments), store, extra) as process:
             if await asyncio.to_thread(process.wait):

@@ -1,1 +1,1 @@
-../workers/local/scripts/private-node.sh
+../frontends/local/scripts/private-node.sh

@@ -8,7 +8,7 @@ from types import CodeType, FunctionType
 
 from cyclopts import App, Argument
 
-from workers.cli.app import _app, _shown_default, store_to_change
+from frontends.cli.app import _app, _shown_default, store_to_change
 
 _COMMON_OPTION_COMMANDS = 5
 """How many commands make an option common. With fewer, repeating its description is easier on the reader than a link."""
@@ -64,7 +64,7 @@ def _used_by(function: Callable[..., object], found: set[object]) -> set[object]
     body = inspect.unwrap(function)
     for name in _names_in(body.__code__):
         used = body.__globals__.get(name)
-        if isinstance(used, FunctionType) and used.__module__.startswith("workers.cli") and used not in found:
+        if isinstance(used, FunctionType) and used.__module__.startswith("frontends.cli") and used not in found:
             found.add(used)
             _used_by(used, found)
     return found

@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from docs.tables import format_table
+from frontends.http_api.guide.descriptions import describe_result
+from frontends.http_api.guide.fields import FieldRow, describe_fields
+from frontends.http_api.guide.pages import list_usage_notes, summarize_kind
 from messages.dispensation import DispensationRecordSubmitted
 from messages.envelope import JSON
 from messages.message import Message, kinds
 from messages.samples import load_plain_sample
-from workers.web.guide.descriptions import describe_result
-from workers.web.guide.fields import FieldRow, describe_fields
-from workers.web.guide.pages import list_usage_notes, summarize_kind
 
 FAMILIES = ("registration", "approval", "dispensation", "ticket")
 """The families that have a page in ``docs/reference/fields/``."""

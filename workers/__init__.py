@@ -22,15 +22,10 @@ Those three components rest on these folders:
 * ``backlog/`` queues pharmacies' submissions in the database, where senders take turns, so that none holds up the others.
 * ``recovery/`` keeps an optional journal of changes in RabbitMQ, from which a lost database is recovered.
 * ``startup/`` has the steps of ``bootstrap.py``, ``settings/`` reads the settings, and ``infrastructure/`` has logs and metrics.
+* ``monitoring/`` has the health checks, and ``operator_tools/`` the operators' actions.
 
-People and other programs reach the system through these:
-
-* ``client.py`` publishes messages from a portal or a pharmacy's gateway, and ``history_client.py`` requests patient reports.
-* ``web/`` has the HTTP API, the operators' console and the health checks. ``fhir/`` adds FHIR, the protocol of health records.
-* ``portal/`` is the optional website for users, and ``patient_report/`` renders a report for it and for the command line.
-* ``sftp/`` optionally receives pharmacies' files, and ``server_common/`` has what these servers share.
-* ``cli/`` is the `pmp` command. It uses ``operator_tools/`` for the operators' actions, ``data_import/`` for imports and
-  ``local/`` for `pmp up`, which runs everything on one machine. ``command_support/`` has the commands' helpers.
+``client.py`` publishes messages from a portal or a pharmacy's gateway, and ``history_client.py`` requests patient reports. The
+commands and the servers are in the package frontends.
 
 In all folders, the ``store`` is the database, and a *site* is one installation of this system.
 """

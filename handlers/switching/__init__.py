@@ -1,6 +1,6 @@
 """Store the data that a state imports from its previous system, and turn stored data into export tables (rule 130).
 
-This is the workers' side of `pmp import`. ``workers.data_import`` reads the files, and sends their rows in batches, one message
+This is the workers' side of `pmp import`. ``frontends.data_import`` reads the files, and sends their rows in batches, one message
 each. An imported row is history, so an imported fill is never late, opens no error and causes no notification.
 
 For example, a batch has 100 accounts. ``store_row_by_row`` stores 98 with their old IDs, states and dates, but without passwords.

@@ -8,11 +8,11 @@ from functools import cache
 
 from starlette.routing import compile_path
 
+from frontends.portal.routing import Page, all_pages
 from tests.access import exceptions
 from tests.access.cast import ADMINISTRATORS, Account
 from tests.access.mail_server import Email
 from tests.access.story import Story, Subjects
-from workers.portal.routing import Page, all_pages
 
 _STATES_BY_TEMPLATE = {
     "account.deactivated": "deactivated",

@@ -15,6 +15,7 @@ from typing import Any, Literal
 
 from cyclopts import App
 
+from frontends.local.rabbitmq import private_rabbitmq
 from tests.campaign.campaign import campaign
 from tests.campaign.site import running
 from tests.helpers.databases import create_tables
@@ -26,7 +27,6 @@ from workers.broker.topology import plan_topology
 from workers.factory import build_management_client
 from workers.infrastructure import logs
 from workers.infrastructure.process import find_loop_factory
-from workers.local.rabbitmq import private_rabbitmq
 
 _DISK_MB = 600
 _ROUNDS_BETWEEN_RECONCILES = 50

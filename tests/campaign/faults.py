@@ -15,13 +15,13 @@ from typing import NamedTuple, TypeVar
 import asyncpg
 from tenacity import stop_after_attempt
 
+from frontends.local.private import Node
 from tests.campaign.plan import WRONG_CLOCK, Fault
 from tests.campaign.site import CampaignSite
 from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
 from tests.helpers.servers import rabbitmqctl
 from workers.infrastructure.retry import retrying
-from workers.local.private import Node
 
 T = TypeVar("T")
 Strike = Callable[[CampaignSite, Fault], AbstractAsyncContextManager[None]]

@@ -8,10 +8,12 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
+from frontends import cli
+from frontends.servers.web import web_services
 from handlers.registry import handlers
 from handlers.sweeps import sweeps
 from tests.campaign.clock import use_shared_clock
-from workers import bootstrap, cli, factory
+from workers import bootstrap, factory
 from workers.broker.topology import DEAD, UNROUTED
 from workers.consumer.queue_consumer import QueueConsumer
 from workers.infrastructure import logs
@@ -48,4 +50,11 @@ def main(roles: Sequence[bootstrap.Role], variables: Mapping[str, str], log: Pat
     bootstrap.build_checked_renderer = lambda _settings: _renderer
     use_shared_clock()
     logs.configure()
-    run(bootstrap.run(load_settings(), roles, bulk_command=(sys.executable, "-m", "tests.campaign.clock")))
+    run(
+        bootstrap.run(
+            load_settings(),
+            roles,
+            web_services=web_services,
+            bulk_command=(sys.executable, "-m", "tests.campaign.clock"),
+        )
+    )

@@ -15,6 +15,7 @@ from multiprocessing.context import ForkServerProcess
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from frontends.local.private import Node
 from messages.message import GROUPS
 from tests.campaign import clock
 from tests.campaign.plan import FILE, GATEWAYS
@@ -26,7 +27,6 @@ from tests.helpers.children import children_of
 from tests.helpers.looking import is_server
 from tests.helpers.mail_sink import MailSink
 from tests.helpers.tcp_proxy import TcpProxy
-from workers.local.private import Node
 
 PROCESSES = 2
 ROLES = ("worker", "relay", "scheduler")

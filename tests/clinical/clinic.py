@@ -14,6 +14,7 @@ from pathlib import Path
 from pydantic_core import to_json
 
 from bench.load import dea_number
+from frontends.patient_report.page import answer_page
 from handlers.outcomes import Done
 from messages.dispensation import DispensationRecordSubmitted
 from messages.history import Criteria, Period
@@ -24,7 +25,6 @@ from tests.helpers.idle import run_until_idle
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
 from tests.helpers.seeds import SerialNumbers
-from workers.patient_report.page import answer_page
 from workers.scheduler.projection import TreatmentsProjection
 
 EACH, ML, GRAMS = "01", "02", "03"

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import re
 
+from frontends.fhir.response import build_parameters_response
+from frontends.patient_report.page import report_page, report_summary
 from messages.history_report import HistoryAnswer
 from tests.helpers.records import NOW
-from workers.fhir.response import build_parameters_response
-from workers.patient_report.page import report_page, report_summary
 
 MME, OVERLAP, MANY = "daily_mme", "opioid_with_benzodiazepine", "prescribers_and_dispensers"
 

@@ -2,9 +2,9 @@
 
 import pytest
 
+from frontends.patient_report.page import report_summary
 from tests.clinical import products as p
 from tests.clinical.reading import MME, as_fhir, assessed
-from workers.patient_report.page import report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

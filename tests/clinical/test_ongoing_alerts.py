@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.patient_report.page import report_summary
 from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.list import ListPage, ListRequested
 from messages.patient import PatientMerged
@@ -15,7 +16,6 @@ from tests.helpers.databases import rows
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW
 from tests.unit.handlers.bench import HandlerBench
-from workers.patient_report.page import report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

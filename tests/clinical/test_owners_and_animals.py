@@ -2,12 +2,12 @@
 
 import pytest
 
+from frontends.patient_report.page import report_page, report_summary
 from messages.dispensation import DispensationFileSubmitted
 from messages.history import Animal
 from tests.clinical import products as p
 from tests.helpers.fill_extracts import asap, fill
 from tests.helpers.people import PRESCRIBER, open_account
-from workers.patient_report.page import report_page, report_summary
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

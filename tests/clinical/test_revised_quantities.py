@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.patient_report.view import build_view
 from messages.dispensation import DispensationFileSubmitted
 from tests.clinical import products as p
 from tests.clinical.clinic import day
 from tests.clinical.reading import MME, OVERLAP, assessed, says, today
 from tests.helpers.pharmacy_files import CREATED, dispensing, file
-from workers.patient_report.view import build_view
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 

@@ -157,9 +157,9 @@ class InProcessSite:
         """Run a command of `pmp import`, and return its JSON output together with its ``exit_code``."""
         with (
             time_machine.travel(self.clock.now, tick=False),
-            patch("workers.cli.importing.commands.load_site_settings", _settings),
-            patch("workers.cli.importing.run.require_broker_url"),
-            patch("workers.cli.importing.run.Publisher", return_value=nullcontext(_Connection(PORTAL, self))),
+            patch("frontends.cli.importing.commands.load_site_settings", _settings),
+            patch("frontends.cli.importing.run.require_broker_url"),
+            patch("frontends.cli.importing.run.Publisher", return_value=nullcontext(_Connection(PORTAL, self))),
             redirect_stdout(StringIO()) as output,
             redirect_stderr(StringIO()),
         ):

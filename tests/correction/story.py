@@ -15,6 +15,8 @@ from itertools import count, groupby
 from pathlib import Path
 from typing import Any, Literal, NamedTuple
 
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from messages import import_ as i
 from messages.answer import status_of
 from messages.dispensation import DispensationFileSubmitted, DispensationZeroReported
@@ -40,8 +42,6 @@ from tests.simulation.story.cast import (
 from tests.simulation.story.filing import BAD_NDC, asap_values
 from tests.simulation.story.joining import form
 from tests.simulation.story.script import ZONE, moment, on
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 
 LAST_DAY = 13
 """The sites are compared on this Monday, after the weekly jobs have run."""

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from tests.helpers.failover import start_primary
 from tests.helpers.site import SubprocessSite, site_on
-from workers.local.rabbitmq import Broker
 
 
 @pytest.fixture

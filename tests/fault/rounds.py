@@ -19,7 +19,7 @@ from workers.scheduler.scheduler import Scheduler
 from workers.startup import bulk_work
 
 _NEXT_ROUND = signal.SIGRTMIN + 2
-_PACKAGES = ("workers.", "notifier.", "store.")
+_PACKAGES = ("frontends.", "workers.", "notifier.", "store.")
 _PAUSE_SECONDS_MIN = 0.1
 """A shorter pause only lets other work go first, and is part of a round."""
 _TURN_SECONDS_MAX = 30

@@ -10,13 +10,13 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from frontends.local.private import Say
+from frontends.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, settled, under_load
 from tests.helpers.servers import fresh_vhost
 from tests.helpers.site import SubprocessSite, site_on, until
 from workers.broker.database_marker import DatabaseMarker, new_id
-from workers.local.private import Say
-from workers.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 from workers.recovery.ownership import inspect_host
 
 

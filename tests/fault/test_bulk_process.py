@@ -26,7 +26,7 @@ def report(name, records=1):
 async def command(site, name):
     """Start the command, and return its process when it is ready."""
     log = site.folder / "log"
-    process = Forked("workers.cli:main", [name], site.environment, stdout=log, stderr=log)
+    process = Forked("frontends.cli:main", [name], site.environment, stdout=log, stderr=log)
     site.processes.append(process)
     await until(lambda: "Ready" in site.log() or process.returncode is not None, "the process is ready")
     assert process.returncode is None, site.log()

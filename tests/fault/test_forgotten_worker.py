@@ -8,12 +8,12 @@ from datetime import UTC, datetime
 
 import pytest
 
+from frontends.cli.installers._recovery_check import examine_recovery
 from store.contract import is_postgres
 from store.operations import audit
 from tests.helpers.databases import change
 from tests.helpers.failover import open_accounts
 from tests.helpers.looking import connections_kept
-from workers.cli.installers._recovery_check import examine_recovery
 
 ACCOUNTS = "SELECT account_id FROM accounts ORDER BY 1"
 AUDIT = "SELECT act, outcome, message_id FROM audit"

@@ -9,6 +9,7 @@ from datetime import date, timedelta
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from handlers.secrets import Vault
 from messages.answer import Answer
 from messages.answer_sealing import make_key, open_sealed, public_part
@@ -23,7 +24,6 @@ from tests.helpers.site import SubprocessSite
 from workers import factory
 from workers.client import Publisher
 from workers.history_client import HistoryClient
-from workers.local.rabbitmq import Broker
 
 USERS, QUESTIONS = 8, 25
 """Each user may search 30 times in ten minutes. With 40 users there are 1,000 answers, and the result is the same."""

@@ -7,6 +7,7 @@ from pathlib import Path
 import pytest
 
 import messages
+from frontends.cli.installers._recovery_check import examine_recovery
 from messages.codec import encode
 from messages.envelope import Envelope
 from messages.errors import Misconfigured
@@ -18,7 +19,6 @@ from tests.helpers.journal import delete_journal
 from tests.helpers.pharmacy_files import dispensing, file, json_record
 from tests.helpers.site import example_ticket
 from workers import factory
-from workers.cli.installers._recovery_check import examine_recovery
 from workers.consumer.attempt import Attempt
 from workers.recovery import lost_commit_check
 from workers.startup import process

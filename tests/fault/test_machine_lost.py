@@ -6,10 +6,10 @@ import signal
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from frontends.local.rabbitmq import Broker
 from tests.fault.load import accounted, each_once, publish, tickets
 from tests.helpers.site import site_on, until
 from tests.helpers.tcp_proxy import TcpProxy
-from workers.local.rabbitmq import Broker
 
 
 async def test_another_worker_goes_on_with_the_queue(

@@ -5,13 +5,13 @@ import time
 
 from pamqp.decode import TABLE_MAPPING
 
+from frontends.cli.installers._recovery_check import examine_recovery
 from messages.codec import encode
 from store.recovery import coverage
 from tests.helpers.raw_properties import NAMES, RawProperties, nested, seconds, short, sized, table
 from tests.helpers.site import example_ticket, until
 from workers.broker.connection import connected
 from workers.broker.topology import INBOUND
-from workers.cli.installers._recovery_check import examine_recovery
 
 TEXTS = {"empty": b"", "binary": bytes(range(1, 256))[::-1], "wide": "𠜎".encode() * 63, "null": b"a\0b"}
 TIMES = {

@@ -6,13 +6,13 @@ from contextlib import asynccontextmanager
 import aio_pika
 import pytest
 
+from frontends.console.app import console_app
+from frontends.console.sessions import RIGHTS
 from tests.helpers.console import site_of
 from tests.helpers.site import AUDIT_KEYS, until
 from tests.helpers.web import Browser
 from workers.broker.topology import INBOUND
 from workers.factory import open_store
-from workers.web.console.app import console_app
-from workers.web.console.sessions import RIGHTS
 
 ROTATED = {"a2": "a made-up second key of the audit trail"} | AUDIT_KEYS
 

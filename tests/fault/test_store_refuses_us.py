@@ -11,11 +11,11 @@ from urllib.parse import urlsplit, urlunsplit
 import asyncpg
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from tests.fault.load import accounted, publish, settled, tickets
 from tests.helpers.forked import run_pmp
 from tests.helpers.postgres import Database, own_database
 from tests.helpers.site import site_on, until
-from workers.local.rabbitmq import Broker
 
 Ask = Callable[[str], Awaitable[None]]
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.private import Say
+from frontends.local.rabbitmq import Broker
 from messages.ticket import TicketOpened
 from tests.fault.load import accounted, each_once, settled, under_load
 from tests.helpers.postgres import Database, postgres_with_template
 from tests.helpers.site import site_on, until
-from workers.local.private import Say
-from workers.local.rabbitmq import Broker
 
 
 @pytest.fixture(scope="module")

@@ -9,6 +9,7 @@ from dataclasses import replace
 import pytest
 from aio_pika import Message
 
+from frontends.cli.installers._recovery_check import examine_recovery
 from messages.codec import encode
 from tests.helpers.failover import start_primary
 from tests.helpers.journal import declare_journal
@@ -17,7 +18,6 @@ from tests.helpers.undeliverable import undeliverable_tickets
 from workers import factory
 from workers.broker.connection import connected
 from workers.broker.topology import DEAD, INBOUND
-from workers.cli.installers._recovery_check import examine_recovery
 from workers.client import Publisher
 from workers.consumer import queue_consumer, single_reader
 from workers.infrastructure.process import Watchdog

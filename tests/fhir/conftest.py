@@ -8,12 +8,12 @@ import httpx2
 import pytest
 from starlette.applications import Starlette
 
+from frontends.http_api.fhir_routes import mount_fhir_routes
 from messages.dispensation import DispensationRecordSubmitted
 from messages.values.identifier_systems import NPI
 from notifier.pages import page_url_builder
 from tests.helpers.records import know_drugs, record
 from tests.portal.in_process import URL, Portal, portal_in
-from workers.web.fhir_routes import mount_fhir_routes
 
 ROBIN = {"name": [{"family": "Example", "given": ["Robin"]}], "birthDate": "1980-01-01"}
 

@@ -4,10 +4,10 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.fhir.elements import ANIMAL
 from messages.values.date_display import format_date
 from tests.fhir.profiles import faults, resources
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN
-from workers.fhir.elements import ANIMAL
 
 NAMED = {"last_name": "VAN DER BERG", "first_name": "MARY ANN"}
 ELM = {"address": "5 Elm St, Suite 2", "city": "Hartford", "state": "CT", "zip": "06103"}

@@ -5,6 +5,7 @@ import json
 
 import pytest
 
+from frontends.portal.sending import Refused
 from handlers.program.roles import standard_roles
 from messages.history import HistoryRequested
 from messages.review import ReviewCaseOpened
@@ -13,7 +14,6 @@ from store.accounts import accounts, credentials
 from tests.fhir.profiles import resources
 from tests.helpers.people import open_account
 from tests.portal.people import DELEGATE, OFFICER
-from workers.portal.sending import Refused
 
 HISTORY, LINK = "pdmp-history-data", "pdmp-history-link"
 

@@ -6,6 +6,7 @@ import zipfile
 from contextlib import redirect_stderr, suppress
 from pathlib import Path
 
+from frontends.data_import.fills import FillReader
 from handlers.program.policy import Policy
 from messages.errors import Invalid, Permanent
 from messages.files.archives import ArchiveLimits
@@ -14,7 +15,6 @@ from messages.files.tables import Layout
 from messages.sheets.column_map import ColumnMap
 from notifier.delivery_reports import Failure, parse_delivery_report
 from notifier.mailboxes import Mailbox
-from workers.data_import.fills import FillReader
 
 _TESTS = Path(__file__).parents[1]
 _LAYOUTS = (

@@ -20,9 +20,9 @@ from pathlib import Path
 
 from pydantic_core import from_json, to_json
 
+from frontends import cli
+from frontends.cli.services import processes
 from tests.helpers.site import until
-from workers import cli
-from workers.cli.services import processes
 from workers.startup import bulk_main
 
 FOLDER = "CENSUS_FOLDER"

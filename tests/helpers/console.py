@@ -16,18 +16,18 @@ import pytest
 from playwright.async_api import Browser as Chromium
 from playwright.async_api import Page, async_playwright
 
+from frontends.console.app import ROUTES, console_app
+from frontends.console.request_context import ConsoleState
+from frontends.console.sessions import RIGHTS, Sessions
+from frontends.server_common.serve import open_listener, serve
 from handlers.operations.alert_help import HELP
 from store.contract import Store
 from tests.helpers.tools import libraries_in, unpacked
 from tests.helpers.web import Browser
 from workers.factory import build_programme
+from workers.monitoring.snapshot import SnapshotCache
 from workers.operator_tools.rehearsal import Rehearsal
-from workers.server_common.serve import open_listener, serve
 from workers.settings import Settings, load_settings
-from workers.web.console.app import ROUTES, console_app
-from workers.web.console.request_context import ConsoleState
-from workers.web.console.sessions import RIGHTS, Sessions
-from workers.web.snapshot import SnapshotCache
 
 ROOT = Path(__file__).parents[2]
 _FEATURES_OFF = (

@@ -12,6 +12,7 @@ from jsonschema import Draft202012Validator
 from pydantic import ValidationError
 from pydantic_core import to_json
 
+from frontends.http_api.specifications import build_event_schema, result_type, sealed_content
 from handlers import registry
 from handlers.context import Context
 from handlers.outcomes import Done, Refuse
@@ -21,7 +22,6 @@ from messages.errors import Permanent
 from messages.events import SWEEP_EVENTS, _declared_by, events
 from messages.message import collect_declared, kinds
 from messages.problems import problems
-from workers.web.specifications import build_event_schema, result_type, sealed_content
 
 undeclared: set[str] = set()
 """What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""

@@ -1,10 +1,10 @@
 """Write small files in the formats of the FDA's directory and of a site's corrections, and load them."""
 
+from frontends.local.example_drugs import add_examples
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.table import DrugFiles
 from store.dispensing import drugs
 from tests.helpers.records import NOW
-from workers.local.example_drugs import add_examples
 
 PRODUCTS = (
     "PRODUCTNDC\tPROPRIETARYNAME\tSUBSTANCENAME\tACTIVE_NUMERATOR_STRENGTH\tACTIVE_INGRED_UNIT\tDOSAGEFORMNAME\t"

@@ -4,6 +4,9 @@ from __future__ import annotations
 
 from datetime import UTC, datetime
 
+from frontends.data_import._asap_fills import open_asap_files
+from frontends.data_import.fills import FillReader
+from frontends.data_import.refused import RefusedRows
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationFileSubmitted
 from messages.import_ import ImportedRows
@@ -12,9 +15,6 @@ from tests.helpers import asap_files
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.databases import rows
 from tests.helpers.histories import OFFICE, SearchOffice
-from workers.data_import._asap_fills import open_asap_files
-from workers.data_import.fills import FillReader
-from workers.data_import.refused import RefusedRows
 
 MADE = datetime(2026, 6, 10, 12, tzinfo=UTC)
 HEADER = (

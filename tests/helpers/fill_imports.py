@@ -6,13 +6,13 @@ import json
 import re
 from pathlib import Path
 
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from messages.dispenser import DispenserRegistered
 from tests.helpers import records
 from tests.helpers.databases import rows
 from tests.helpers.vendor import rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 
 DEA, NPI, NCPDP, OTHER = "BX1234563", "1234567893", "0712340", "FE1234563"
 FIRST, LAST, LATER = "2026-06-01T18:00", "2026-06-05T18:00", "2026-06-06T18:00"

@@ -83,7 +83,7 @@ async def run_pmp(words, variables, *, cwd=None, seconds=120):
     """Run the command ``pmp`` to its end. Return its exit code, its output and its errors."""
     with tempfile.TemporaryDirectory() as folder:
         out, errors = Path(folder, "out"), Path(folder, "errors")
-        process = Forked("workers.cli:main", words, variables, stdout=out, stderr=errors, cwd=cwd)
+        process = Forked("frontends.cli:main", words, variables, stdout=out, stderr=errors, cwd=cwd)
         try:
             code = await asyncio.wait_for(process.wait(), seconds)
         finally:

@@ -18,13 +18,13 @@ from urllib.parse import unquote, urlsplit
 
 import pytest
 
+from frontends.http_api.app import HttpApi
+from frontends.http_api.fhir_routes import mount_fhir_routes
+from frontends.local.rabbitmq import Broker
+from frontends.server_common.serve import serve
 from messages.codec import Limits
 from tests.helpers.site import SubprocessSite, site_on
 from workers.factory import build_programme, open_store
-from workers.local.rabbitmq import Broker
-from workers.server_common.serve import serve
-from workers.web.fhir_routes import mount_fhir_routes
-from workers.web.http_api import HttpApi
 
 SAMPLES = Path(__file__).parents[2] / "messages" / "samples"
 

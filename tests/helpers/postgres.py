@@ -13,10 +13,10 @@ from urllib.parse import urlsplit, urlunsplit
 
 import asyncpg
 
+from frontends.local.container import run_container
+from frontends.local.private import Node, Say, run_private_server
 from messages.errors import Misconfigured
 from store.engines.postgres import open_postgres
-from workers.local.container import run_container
-from workers.local.private import Node, Say, run_private_server
 
 IMAGE = "postgres:15"
 PORT = 5432

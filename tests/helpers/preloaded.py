@@ -9,8 +9,8 @@ if sys.pycache_prefix:  # See tests/conftest.py. This process has inherited the 
 gc.disable()
 import_module("tests.fault.struck")
 import_module("tests.fault.mishaps.clock")
-for place, _ in import_module("workers.cli.commands").COMMANDS.values():
-    import_module(f"workers.cli.{place.partition(':')[0]}")
+for place, _ in import_module("frontends.cli.commands").COMMANDS.values():
+    import_module(f"frontends.cli.{place.partition(':')[0]}")
 import_module("handlers.registry").handlers()
 for engine in ("sqlite", "postgres"):
     import_module("store.statements").statements(engine)

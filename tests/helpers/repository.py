@@ -7,7 +7,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 
 ROOT = Path(__file__).parents[2]
-FLOORS = ("workers", "handlers", "store", "notifier", "messages")
+FLOORS = ("frontends", "workers", "handlers", "store", "notifier", "messages")
 
 
 def committed(*patterns: str, root: Path = ROOT) -> list[Path]:

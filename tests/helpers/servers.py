@@ -23,10 +23,10 @@ from urllib.parse import urlsplit, urlunsplit
 
 from tenacity import retry, retry_if_exception, stop_after_delay, wait_fixed
 
+from frontends.local.private import Node, Say
+from frontends.local.rabbitmq import Broker, private_rabbitmq
 from messages.errors import Misconfigured
 from tests.helpers.postgres import Database, own_database
-from workers.local.private import Node, Say
-from workers.local.rabbitmq import Broker, private_rabbitmq
 
 Server = TypeVar("Server", Broker, Database)
 

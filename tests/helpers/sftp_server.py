@@ -7,12 +7,12 @@ from datetime import UTC, datetime
 
 import asyncssh
 
+from frontends.sftp.folder import UploadServices
+from frontends.sftp.server import KeyClient, listening_for_uploads
+from frontends.sftp.spool import open_spool
+from frontends.sftp.spool_publisher import SpoolPublisher
 from messages.codec import Limits
 from messages.errors import BrokerAway, NotAuthorised
-from workers.sftp.folder import UploadServices
-from workers.sftp.server import KeyClient, listening_for_uploads
-from workers.sftp.spool import open_spool
-from workers.sftp.spool_publisher import SpoolPublisher
 
 HOST_KEY = asyncssh.generate_private_key("ssh-ed25519")
 CLIENT_KEY = asyncssh.generate_private_key("ssh-ed25519")

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("handlers", "messages", "notifier", "store", "workers")
+PACKAGES = ("frontends", "handlers", "messages", "notifier", "store", "workers")
 
 
 def find_calls(name):

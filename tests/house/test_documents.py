@@ -13,15 +13,15 @@ import pytest
 from docs.commands import commands, has_dry_run, options, publishes_change_record
 from docs.generate import TABLES, outdated
 from docs.message_fields import FAMILIES
+from frontends.cli.commands import COMMANDS
+from frontends.console.app import ROUTES
 from handlers.operations.alert_help import HELP
 from messages.asap.severities import CHECKS
 from messages.envelope import JSON
 from messages.message import kinds
 from messages.problems import problems
 from tests.helpers.repository import ROOT, committed
-from workers.cli.commands import COMMANDS
 from workers.settings.descriptions import fields
-from workers.web.console.app import ROUTES
 
 README, RULES = ROOT / "README.md", ROOT / "docs/rules.md"
 
@@ -93,7 +93,9 @@ def test_every_rule_that_is_named_exists() -> None:
 @pytest.mark.long
 def test_every_rule_has_code_and_a_test() -> None:
     """A search for a rule's number finds both."""
-    product = committed("handlers/*.py", "messages/*.py", "notifier/*.py", "store/*.py", "workers/*.py")
+    product = committed(
+        "frontends/*.py", "handlers/*.py", "messages/*.py", "notifier/*.py", "store/*.py", "workers/*.py"
+    )
     implemented = {rule for path in product for rule in rules_named(path.read_text("utf-8"))}
     sources = (path.read_text("utf-8") for path in committed("tests/*/test_*.py"))
     tested = {rule for source in sources for rule in rules_tested(source)}
@@ -164,7 +166,7 @@ def test_every_page_that_code_names_exists() -> None:
 
 def test_every_alarm_and_help_link_has_an_entry_in_the_runbook() -> None:
     """Alarms and on-call emails name a need. The console links to /help/NEED."""
-    files = committed("workers/web/console", "deploy/prometheus/rules.yml", "deploy/grafana", "notifier/templates")
+    files = committed("frontends/console", "deploy/prometheus/rules.yml", "deploy/grafana", "notifier/templates")
     text = "".join(path.read_text("utf-8") for path in files)
     named = set(re.findall(r'(?:/help/|\bneed=\\?")([a-z_]+)', text))
     assert named
@@ -173,7 +175,7 @@ def test_every_alarm_and_help_link_has_an_entry_in_the_runbook() -> None:
 
 def test_every_fixed_link_of_the_console_has_a_route() -> None:
     routes = [re.sub(r"\{[^}]*\}", "[^/]+", path) for method, path, _, _ in ROUTES if method == "GET"]
-    text = "".join(path.read_text("utf-8") for path in committed("workers/web/console/templates"))
+    text = "".join(path.read_text("utf-8") for path in committed("frontends/console/templates"))
     linked = set(re.findall(r'<a [^>]*href="(/[\w/-]*)["?#]', text)) - {"/sign-in"}  # it is added with a provider
     assert linked
     assert [link for link in linked if not any(re.fullmatch(route, link) for route in routes)] == []
@@ -203,7 +205,7 @@ def test_the_reference_has_the_required_fields_and_a_sample_of_each_message(fami
 
 
 def test_every_metric_is_in_the_reference() -> None:
-    source = "".join(path.read_text("utf-8") for path in committed("workers/*.py"))
+    source = "".join(path.read_text("utf-8") for path in committed("frontends/*.py", "workers/*.py"))
     defined = re.findall(r'(?:Counter|Gauge|Histogram)\(\s*"(pmp_\w+)"', source)
     page = (ROOT / "docs/reference/metrics.md").read_text("utf-8")
     assert defined
@@ -256,7 +258,7 @@ def test_the_lists_of_commands_follow_the_code(name: str, is_dry: bool, is_journ
 
 def test_the_architecture_names_only_paths_that_exist() -> None:
     text = prose(ROOT / "docs/architecture.md")
-    paths = set(re.findall(r"`((?:handlers|messages|notifier|store|tests|workers)/[\w/.]*)`", text))
+    paths = set(re.findall(r"`((?:frontends|handlers|messages|notifier|store|tests|workers)/[\w/.]*)`", text))
     assert paths
     assert [path for path in paths if not (ROOT / path).exists()] == []
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from frontends.cli.commands import COMMANDS
 from tests.helpers.repository import FLOORS, ROOT
-from workers.cli.commands import COMMANDS
 
 INTRODUCTION_LINES_MAX = 40
 LARGE_PACKAGE_LINES = 1_000
@@ -25,9 +25,14 @@ def list_subpackages(package: str) -> list[Path]:
 PACKAGES = [
     ROOT / "handlers",
     ROOT / "workers",
+    ROOT / "frontends",
     *list_subpackages("handlers"),
     *list_subpackages("handlers/*"),
-    *(folder for folder in list_subpackages("workers") if count_lines(folder) > LARGE_PACKAGE_LINES),
+    *(
+        folder
+        for folder in (*list_subpackages("workers"), *list_subpackages("frontends"))
+        if count_lines(folder) > LARGE_PACKAGE_LINES
+    ),
 ]
 each_package = pytest.mark.parametrize("package", PACKAGES, ids=lambda folder: str(folder.relative_to(ROOT)))
 
@@ -68,7 +73,7 @@ def test_an_introduction_names_only_what_exists(package):
     assert set(re.findall(r"`pmp ([a-z][a-z-]+)", introduction)) <= COMMANDS.keys()
 
 
-@pytest.mark.parametrize("package", ["handlers", "workers", "handlers/dispensing", "handlers/history"])
+@pytest.mark.parametrize("package", ["handlers", "workers", "frontends", "handlers/dispensing", "handlers/history"])
 def test_a_divided_package_maps_all_its_folders(package):
     introduction = read_introduction(ROOT / package)
     assert [folder.name for folder in list_subpackages(package) if f"``{folder.name}/``" not in introduction] == []

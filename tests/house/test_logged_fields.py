@@ -17,7 +17,7 @@ def test_every_field_that_is_logged_is_allowed() -> None:
     """Each keyword of each call of a module's ``log``, in all the code there is."""
     fields = {
         (path.relative_to(ROOT).as_posix(), keyword.arg)
-        for floor in ("workers", "handlers", "store", "notifier", "messages")
+        for floor in ("frontends", "workers", "handlers", "store", "notifier", "messages")
         for path in (ROOT / floor).rglob("*.py")
         for call in ast.walk(ast.parse(path.read_text()))
         if isinstance(call, ast.Call)

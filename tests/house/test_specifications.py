@@ -10,11 +10,11 @@ from typing import Any
 import pytest
 from openapi_spec_validator import validate
 
+from frontends.http_api.specifications import asyncapi, openapi
 from messages.message import kinds
 from tests.helpers.schema_changes import breaking_changes
 from tests.releases import frozen
 from tests.releases.intended_breaks import without_intended
-from workers.web.specifications import asyncapi, openapi
 
 
 def models(schemas: Any) -> list[str]:

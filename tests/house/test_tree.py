@@ -8,6 +8,7 @@ from importlib import resources
 
 import pytest
 
+from frontends.cli import main
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.registry import handlers
 from handlers.sweeps import IntervalSweep, sweeps
@@ -15,7 +16,6 @@ from messages.message import kinds
 from notifier.catalog import load_catalog
 from store.statements import migrations, statements
 from tests.helpers.repository import FLOORS, ROOT, committed
-from workers.cli import main
 from workers.infrastructure.logs import ALLOWED
 
 
@@ -28,7 +28,7 @@ def test_every_kind_has_a_handler_and_every_sweep_its_hour() -> None:
 def test_the_command_prints_the_version_of_the_package(capsys) -> None:
     assert main(["--version"]) == 0
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
-    assert capsys.readouterr().out == f"{version}\n", "Update the version in workers/cli/__init__.py."
+    assert capsys.readouterr().out == f"{version}\n", "Update the version in frontends/cli/__init__.py."
 
 
 def test_the_schedule_for_health_checks_has_the_time_of_every_sweep() -> None:

@@ -23,8 +23,8 @@ DECLARATION_CHECKS = (
     "tests/access/test_access_stories.py::test_each_message_type_has_either_a_step_or_a_reason",
     "tests/unit/simulation/test_story.py::test_the_full_month_has_every_e_mail_that_is_not_listed_as_rare",
     "tests/unit/workers/consumer/test_decision_lock.py",
-    "tests/unit/workers/web/test_guide.py::test_each_field_and_result_is_described",
-    "tests/unit/workers/web/test_guide.py::test_the_specifications_describe_every_field_as_the_guide_does",
+    "tests/unit/frontends/http_api/test_guide.py::test_each_field_and_result_is_described",
+    "tests/unit/frontends/http_api/test_guide.py::test_the_specifications_describe_every_field_as_the_guide_does",
     "tests/unit/notifier/test_render_notices.py::test_a_notice_renders_its_sample[ticket.rated]",
     "tests/unit/notifier/test_render_notices.py::test_a_notice_shows_every_word_of_its_sample_in_both_parts[ticket.rated]",
 )

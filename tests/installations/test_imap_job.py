@@ -3,12 +3,12 @@
 import pytest
 
 from deploy.kubernetes.bounces import read_imap
+from frontends.cli import main
 from messages.errors import BrokerAway, NotAuthorised
 from tests.helpers.mail_sink import certificate
 from tests.helpers.ports import free_port
 from tests.helpers.repository import ROOT
 from tests.installations.dovecot import dovecot_mailbox, list_uids
-from workers.cli import main
 
 pytestmark = pytest.mark.tool
 BOUNCE = (ROOT / "tests/unit/notifier/reports/postfix_unknown_user.eml").read_bytes()
@@ -40,7 +40,7 @@ def broker(tmp_path, monkeypatch):
     certificate(tmp_path)
     monkeypatch.chdir(tmp_path)
     monkeypatch.setenv("PMP_AMQP_URL", f"amqp://pmp:made-up@127.0.0.1:{free_port()}/pmp")
-    monkeypatch.setattr("workers.cli.operators.bounces.Publisher", lambda *_, **__: broker)
+    monkeypatch.setattr("frontends.cli.operators.bounces.Publisher", lambda *_, **__: broker)
     monkeypatch.setattr(read_imap.subprocess, "call", lambda words: main([*map(str, words[1:])]))
     monkeypatch.setattr(read_imap, "_EMAILS_AT_ONCE", 2)
     return broker

@@ -12,6 +12,7 @@ from urllib.parse import urlsplit
 import kubernetes_validate
 import pytest
 
+from frontends.local.sample_account import add_test_account
 from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.first_history import get_first_history
 from tests.helpers.http_api import basic
@@ -27,7 +28,6 @@ from tests.installations.reminders import get_review_reminder, wait_for_email
 from tests.installations.site_servers import drug_directory, smtp_server
 from workers import factory
 from workers.infrastructure import pool_sizes
-from workers.local.sample_account import add_test_account
 from workers.settings import load_settings
 
 KUBERNETES_VERSION = "1.33"

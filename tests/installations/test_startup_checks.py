@@ -7,14 +7,14 @@ import tempfile
 
 import pytest
 
+from frontends.cli import main
+from frontends.servers.web import refuse_exposed_api
 from messages.errors import Misconfigured, Transient
 from tests.helpers.ports import free_port
 from tests.helpers.site import AUDIT_KEYS, SEALING_KEY
-from workers.cli import main
 from workers.infrastructure.temporary_files import open_temporary_file, refuse_unusable_temporary_folder
 from workers.settings import load_settings
 from workers.startup.email_check import build_checked_renderer, refuse_unwritable_mail_folder
-from workers.web.role import refuse_exposed_api
 
 
 @pytest.fixture(autouse=True)

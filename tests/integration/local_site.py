@@ -15,7 +15,7 @@ from tests.helpers.forked import run_pmp
 from tests.helpers.repository import ROOT
 
 SAMPLE = ROOT / "messages" / "samples" / "dispensation.file_submitted.dat"
-PMP = (sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())")
+PMP = (sys.executable, "-c", "import sys; from frontends.cli import main; sys.exit(main())")
 END_SECONDS = 90
 
 

@@ -9,6 +9,7 @@ import os
 import pytest
 from yarl import URL
 
+from frontends.server_common.broker_logins import BrokerLogins
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserRegistered
 from messages.errors import Misconfigured, NotAuthorised
@@ -17,7 +18,6 @@ from tests.helpers.site import example_ticket, site_on
 from workers.broker import users
 from workers.broker.management import Management, parse_vhost
 from workers.client import Publisher
-from workers.server_common.broker_logins import BrokerLogins
 
 NAME = f"pharmacy-{os.getpid()}"  # other processes use the same broker
 DEA = "AB1234563"

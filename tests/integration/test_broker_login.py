@@ -10,13 +10,13 @@ from urllib.parse import urlsplit, urlunsplit
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from messages.errors import Misconfigured
 from tests.helpers.forked import run_pmp
 from tests.helpers.servers import ask_management
 from tests.helpers.site import SubprocessSite, example_ticket, site_on, until
 from tests.helpers.tcp_proxy import TcpProxy
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 
 
 @pytest.fixture

@@ -11,6 +11,8 @@ from typing import Literal
 import pytest
 from playwright.async_api import Page
 
+from frontends.console.app import ROUTES
+from frontends.servers.web import create_sign_in_link
 from tests.helpers.console import browser, real_time, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import runs_well
@@ -20,8 +22,6 @@ from tests.portal.chromium import violations
 from tests.unit.workers.processing import ProcessorBench, bench, threads, ticket
 from workers.consumer.deferred import DeferredProcessor
 from workers.operator_tools.rehearsal import rehearse
-from workers.web.console.app import ROUTES
-from workers.web.role import create_sign_in_link
 
 SCREENS: tuple[tuple[int, Literal["light", "dark"]], ...] = ((1200, "light"), (360, "dark"))
 __all__ = ["bench", "threads"]  # fixtures

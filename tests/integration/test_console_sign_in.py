@@ -12,12 +12,12 @@ import httpx2
 import pytest
 from structlog.testing import capture_logs
 
+from frontends.console.app import console_app
+from frontends.server_common.serve import open_listener, serve
 from tests.helpers.console import site_of
 from tests.helpers.databases import sqlite_store
 from tests.helpers.identity_provider import CLIENT, SECRET, Provider
-from workers.server_common.serve import open_listener, serve
 from workers.settings import load_settings
-from workers.web.console.app import console_app
 
 pytestmark = pytest.mark.long
 

@@ -7,14 +7,14 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.private import Say
+from frontends.local.rabbitmq import Broker
 from notifier.folder import StoredMail, read_folder
 from tests.helpers.servers import processes_of
 from tests.simulation.demo.day import Day
 from tests.simulation.demo.main_job import MainJob
 from tests.simulation.demo.play import run_demo
 from tests.simulation.story.cast import PHYSICIAN, Person
-from workers.local.private import Say
-from workers.local.rabbitmq import Broker
 from workers.settings import load_settings
 
 SHOWN_TEMPLATES = ("registration.approved", "ticket.answered", "review.due_digest", "account.password_expiring")

@@ -16,6 +16,7 @@ import aio_pika
 import pytest
 from aio_pika.abc import AbstractChannel
 
+from frontends.local.rabbitmq import Broker
 from messages.errors import Misconfigured
 from tests.helpers.servers import RIGHTS_OF_A_WORKER, fresh_vhost
 from workers.broker.declare import declare
@@ -24,7 +25,6 @@ from workers.broker.findings import Finding, Severity
 from workers.broker.management import Management, parse_vhost
 from workers.broker.snapshot import QueueState
 from workers.broker.topology import DEAD, EVENTS, FILES, INBOUND, JOURNAL, UNROUTED, plan_topology
-from workers.local.rabbitmq import Broker
 
 PLAN = plan_topology(["mail", "dispensation"])
 MAIL, RECORDS = "pmp.mail", "pmp.dispensation"

@@ -9,10 +9,10 @@ from urllib.parse import quote, urlsplit
 
 import pytest
 
+from frontends.server_common.broker_logins import BrokerLogins
 from messages.errors import Misconfigured, NotAuthorised
 from tests.helpers.http_api import basic
 from tests.helpers.servers import ask_management
-from workers.server_common.broker_logins import BrokerLogins
 
 PASSWORD = "é p%41+:@/?#[]\\&auth=external"
 

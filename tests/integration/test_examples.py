@@ -6,13 +6,13 @@ import asyncio
 import sys
 from pathlib import Path
 
+from frontends.local.sample_account import add_test_account
+from frontends.local.site_file import TEST_ACCOUNT
 from tests.helpers.http_api import Client, client, site
 from tests.helpers.repository import ROOT
 from tests.helpers.site import SubprocessSite
 from tests.helpers.tools import environment_with
 from workers.factory import now, open_store
-from workers.local.sample_account import add_test_account
-from workers.local.site_file import TEST_ACCOUNT
 
 __all__ = ["client", "site"]  # fixtures
 

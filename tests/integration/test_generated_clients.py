@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
+from frontends.http_api.specifications import openapi
 from messages.message import kinds
 from tests.helpers.http_api import SAMPLES, entrance_of
 from tests.helpers.site import site_on
 from tests.helpers.tools import environment_with, unavailable
-from workers.web.specifications import openapi
 
 NODE_TOOLS = Path(__file__).parents[2] / ".cache" / "typescript"
 NODE_PACKAGES = ["openapi-typescript@7.13.0", "typescript@5.9.3"]

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from messages.dispensation import DispensationRecordSubmitted
 from tests.helpers.forked import run_pmp
 from tests.helpers.people import open_account
@@ -20,10 +21,9 @@ from tests.helpers.site import SubprocessSite, site_on
 from tests.helpers.tools import unavailable
 from workers import factory
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 
 EXAMPLES = Path(__file__).parents[2] / "examples"
-PMP = (sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())")
+PMP = (sys.executable, "-c", "import sys; from frontends.cli import main; sys.exit(main())")
 ROBIN = ("--last", "Example", "--first", "Robin", "--born", "1980-01-01", "--as", "ADA")
 
 

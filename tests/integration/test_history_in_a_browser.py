@@ -4,10 +4,10 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.patient_report.page import report_page
 from messages.history import Period
 from tests.helpers.console import browser
 from tests.helpers.sample_reports import ALPRAZOLAM, OXYCODONE, TODAY, UNKNOWN, assessed, fill, report
-from workers.patient_report.page import report_page
 
 FAULTS = """() => {
     const boxes = [...document.querySelectorAll("svg text, .lane > b, .lane > span")]

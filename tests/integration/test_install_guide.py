@@ -11,11 +11,11 @@ from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
+from frontends.local.sample_account import add_test_account
 from tests.helpers.first_history import Terminal, get_first_history
 from tests.helpers.servers import ask_management
 from tests.helpers.site import SEALING_KEY
 from workers import factory
-from workers.local.sample_account import add_test_account
 from workers.settings import load_settings
 
 ROOT = Path(__file__).parents[2]

@@ -7,6 +7,7 @@ import base64
 from datetime import UTC, datetime
 from pathlib import Path
 
+from frontends.local.rabbitmq import Broker
 from handlers.secrets import Vault
 from messages.account import AccountLoginAttempted, AccountPasswordResetRequested, AccountPasswordSet, AccountSuspended
 from messages.message import Message
@@ -14,7 +15,6 @@ from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.people import open_account
 from tests.helpers.site import SEALING_KEY, site_on, until
 from workers.client import Publisher, new_message_id
-from workers.local.rabbitmq import Broker
 
 KEY = Vault({"k1": base64.b64decode(SEALING_KEY)}).sealing_key
 LOGINS = 300

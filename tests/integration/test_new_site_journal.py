@@ -2,6 +2,7 @@
 
 import pytest
 
+from frontends.cli.services import tables
 from messages.errors import Misconfigured
 from store.statements import migrations
 from tests.fault.load import publish, tickets
@@ -11,7 +12,6 @@ from workers import factory
 from workers.broker.declare import declare
 from workers.broker.doctor import Examination, examine
 from workers.broker.topology import JOURNAL, plan_topology
-from workers.cli.services import tables
 from workers.startup.process import open_process
 
 

@@ -14,6 +14,8 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.private import Say, run_private_server
+from frontends.local.rabbitmq import Broker
 from handlers.context import Programme
 from handlers.program.policy import Policy
 from handlers.secrets import Vault
@@ -33,8 +35,6 @@ from tests.helpers.live_folder import find_data_folder, read_files
 from tests.helpers.site import SEALING_KEY, SubprocessSite, site_on, until
 from tests.unit.handlers.bench import PASSWORD, HandlerBench
 from workers.client import Publisher, new_message_id
-from workers.local.private import Say, run_private_server
-from workers.local.rabbitmq import Broker
 
 ROBIN, NEW_ADDRESS = "robin@example.org", "robin.lee@example.org"
 WRONG, SET, RESET, OPEN = "Wrong-Horse-1", "Chosen-Horse-2", "Anew-Horse-3", "Open-Horse-4"

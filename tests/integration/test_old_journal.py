@@ -14,10 +14,10 @@ from pathlib import Path
 import pytest
 import time_machine
 
+from frontends.cli.operators.recover import recover
 from tests.helpers.every_row import every_row
 from tests.releases.stores.copies import restore, settings_of
 from workers.broker.delivery_buffer import Delivered
-from workers.cli.operators.recover import recover
 
 OUTCOMES = {
     "before-backup": "done", "answer": "done", "ticket": "done", "ticket#e1d7ce4dd09c5ce8420ee33e20c20b0b": "refused",
@@ -50,7 +50,7 @@ async def test_the_messages_end_as_in_the_release_and_the_missing_notes_are_repo
     await restore("format2", empty_store_url)
     backup = await every_row(empty_store_url)
     settings = settings_of(empty_store_url, tmp_path, amqp_url="amqps://unused.invalid")
-    monkeypatch.setattr("workers.cli.app.load_settings", lambda: settings)
+    monkeypatch.setattr("frontends.cli.app.load_settings", lambda: settings)
     monkeypatch.setattr("workers.recovery._journal_reader.JournalReader.read_batches", read)
 
     with time_machine.travel(journal[0].properties["timestamp"] + timedelta(days=1)):

@@ -11,6 +11,7 @@ from typing import Any
 import pytest
 from pydantic import JsonValue
 
+from frontends.local.rabbitmq import Broker
 from handlers import registry
 from handlers.context import HandlerContext
 from handlers.outcomes import Done
@@ -25,7 +26,6 @@ from workers.client import Publisher
 from workers.consumer.quarantine import Delivery
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.service_loop import FailureTracker
-from workers.local.rabbitmq import Broker
 from workers.relay.private_replies import PrivateAnswers
 
 __all__ = ["bench", "threads"]  # fixtures

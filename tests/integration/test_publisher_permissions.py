@@ -13,6 +13,7 @@ import aio_pika
 import pytest
 from aio_pika.exceptions import ChannelClosed
 
+from frontends.local.rabbitmq import Broker
 from handlers.program.publishers import Publishers
 from messages.envelope import JSON
 from messages.errors import NotAuthorised
@@ -25,7 +26,6 @@ from workers.broker.definitions import build_permissions
 from workers.broker.management import Management, parse_vhost
 from workers.broker.permissions import is_kind_refused
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 
 USER = f"portal-of-tickets-{os.getpid()}"  # other processes use the same broker
 TABLE = {USER: ("ticket.*",)}

@@ -18,6 +18,7 @@ from unittest.mock import patch
 
 import pytest
 
+from frontends.local.site_file import forget_site_variables
 from messages.envelope import JSON
 from messages.sealing_key import SealingKey
 from notifier.folder import read_folder
@@ -27,7 +28,6 @@ from tests.helpers.servers import wait_until
 from tests.integration.local_site import END_SECONDS, environment, running
 from workers.client import Publisher
 from workers.factory import now
-from workers.local.site_file import forget_site_variables
 
 EXAMPLE = ROOT / "examples/register_and_approve.py"
 REGISTRATION_PAGE = ROOT / "docs/publishing/registration.md"

@@ -8,6 +8,7 @@ import socket
 from datetime import timedelta
 from pathlib import Path
 
+from frontends.local.rabbitmq import Broker
 from messages.session import SessionChecked
 from store.accounts import sessions
 from tests.fault.load import each_once, publish, tickets
@@ -17,7 +18,6 @@ from workers import factory
 from workers.broker.declare import changes, declare
 from workers.broker.topology import JOURNAL, plan_topology
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal_publisher import JournalPublisher
 

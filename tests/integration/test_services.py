@@ -15,11 +15,11 @@ import aio_pika
 import asyncpg
 import pytest
 
+from frontends.local import private
+from frontends.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 from messages.errors import Misconfigured
 from tests.helpers.postgres import answers_postgres, postgres_server
 from tests.helpers.servers import ask_management, processes_of, wait_until
-from workers.local import private
-from workers.local.rabbitmq import Broker, answers_amqp, private_rabbitmq
 
 ROOT = Path(__file__).parents[2]
 

@@ -15,14 +15,14 @@ import asyncpg
 import pytest
 from yarl import URL
 
+from frontends.local.private import Say, run_private_server
+from frontends.local.rabbitmq import Broker
 from messages.envelope import JSON, Envelope
 from messages.errors import StoreAway
 from store.engines import postgres
 from store.messaging import inbox
 from workers.broker import management, silent_nodes
 from workers.broker.connection import open_connection
-from workers.local.private import Say, run_private_server
-from workers.local.rabbitmq import Broker
 
 SILENT_ADDRESS = "127.0.0.2"
 

@@ -61,7 +61,7 @@ class Server:
         log = self.site.folder / "sftp.log"
         log.write_text("")
         self.process = Forked(
-            "workers.cli:main", ["sftp"], self.variables(amqp_url), stdout=log, stderr=log, cwd=self.site.folder
+            "frontends.cli:main", ["sftp"], self.variables(amqp_url), stdout=log, stderr=log, cwd=self.site.folder
         )
         self.site.processes.append(self.process)
         await until(lambda: "Ready" in log.read_text() or self.process.returncode is not None, "SFTP is ready")

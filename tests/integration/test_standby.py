@@ -12,6 +12,7 @@ import asyncpg
 import pytest
 from structlog.testing import capture_logs
 
+from frontends.local.private import run_private_server
 from handlers.program.policy import Policy
 from messages.errors import Misconfigured, StoreAway
 from store.engines import postgres, standby
@@ -21,11 +22,10 @@ from tests.helpers.site import Counted, until
 from tests.helpers.web import Browser
 from workers.factory import now, open_store
 from workers.infrastructure.process import open_migrated_store
-from workers.local.private import run_private_server
+from workers.monitoring.health import health_app
+from workers.monitoring.snapshot import SnapshotCache
 from workers.operator_tools.write_probe import WriteProbe
 from workers.settings import load_settings
-from workers.web.health import health_app
-from workers.web.snapshot import SnapshotCache
 
 pytestmark = pytest.mark.server
 
@@ -45,7 +45,7 @@ def connect(server):
 async def store(connect, monkeypatch):
     monkeypatch.setattr(standby, "_CHECK_SECONDS", 0)
     for name in ("snapshot.PROBE_SECONDS", "health.PROBE_SECONDS", "health._PATIENCE_SECONDS"):
-        monkeypatch.setattr(f"workers.web.{name}", 60)
+        monkeypatch.setattr(f"frontends.http_api.{name}", 60)
     async with open_migrated_store(connect, 0) as opened:
         yield opened
 

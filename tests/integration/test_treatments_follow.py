@@ -11,6 +11,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from messages.dispensation import DispensationRecordSubmitted
 from messages.patient import IdentifyingFacts, NamedPatient, PatientToldApart
 from messages.review import ReviewRecorded
@@ -20,7 +21,6 @@ from tests.helpers.people import open_account
 from tests.helpers.records import know_drugs, record
 from tests.helpers.site import SubprocessSite, site_on, until
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 
 ROBIN = IdentifyingFacts(
     last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1), gender="F", zip="06103"

@@ -7,9 +7,9 @@ import signal
 
 import pytest
 
+from frontends.local.private import run_private_server, write_owner_only_file
 from tests.helpers.docker_engine import docker_engine, host_port
 from tests.integration.local_site import END_SECONDS, SAMPLE, pmp, running
-from workers.local.private import run_private_server, write_owner_only_file
 
 
 @pytest.mark.server

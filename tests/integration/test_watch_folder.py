@@ -8,10 +8,10 @@ import shutil
 from contextlib import suppress
 from pathlib import Path
 
+from frontends.cli.senders.watch import send_new_files
+from frontends.local.rabbitmq import Broker
 from tests.helpers.site import site_on, until
-from workers.cli.senders.watch import send_new_files
 from workers.client import Publisher
-from workers.local.rabbitmq import Broker
 
 SAMPLES = Path(__file__).parents[1] / "samples" / "asap"
 
@@ -20,7 +20,7 @@ async def test_each_file_is_sent_once_and_gets_its_report(
     rabbitmq: Broker, amqp_url: str, tmp_path: Path, monkeypatch
 ) -> None:
     """Also a file that cannot be used."""
-    monkeypatch.setattr("workers.cli.senders.watch.SETTLED_SECONDS", 0)
+    monkeypatch.setattr("frontends.cli.senders.watch.SETTLED_SECONDS", 0)
     site = await site_on(rabbitmq, amqp_url, tmp_path).declared()
     folder = tmp_path / "outgoing"
     folder.mkdir()

@@ -4,9 +4,9 @@ import dataclasses
 import inspect
 from types import CodeType, FunctionType, ModuleType
 
+from frontends.console.app import ROUTES
+from frontends.portal.routing import all_pages
 from messages.message import Message, is_worth_waiting_for
-from workers.portal.routing import all_pages
-from workers.web.console.app import ROUTES
 
 
 def find_changing_routes():
@@ -32,7 +32,7 @@ def _list_used(value):
         return list(value.values())
     if isinstance(value, tuple | list):
         return value
-    if not getattr(value, "__module__", "").startswith(("workers.portal.pages", "workers.portal.steps")):
+    if not getattr(value, "__module__", "").startswith(("frontends.portal.pages", "frontends.portal.steps")):
         return ()
     if isinstance(value, type):
         return list(vars(value).values())

@@ -17,9 +17,9 @@ from starlette.applications import Starlette
 from starlette.responses import HTMLResponse, JSONResponse, RedirectResponse
 from starlette.routing import Route
 
+from frontends.server_common.serve import open_listener, serve
 from tests.helpers.seeds import chance
 from tests.portal.patients import BORN_ON
-from workers.server_common.serve import open_listener, serve
 
 CLIENT, SECRET = "pmp", "made-up-secret"
 

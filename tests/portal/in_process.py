@@ -10,6 +10,13 @@ from functools import cache, partial
 
 import httpx2
 
+from frontends.local import sample_site
+from frontends.local.example_drugs import start_with_examples
+from frontends.portal.app import portal_app
+from frontends.portal.cookies import SESSION_COOKIE, cookie_name
+from frontends.portal.routing import sent_kinds
+from frontends.portal.site import Site
+from frontends.servers.portal import portal_settings
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.answer import Answer
@@ -30,17 +37,10 @@ from workers.client import Publisher
 from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
-from workers.local import sample_site
-from workers.local.example_drugs import start_with_examples
-from workers.portal.app import portal_app
-from workers.portal.cookies import SESSION_COOKIE, cookie_name
-from workers.portal.routing import sent_kinds
-from workers.portal.site import Site
 from workers.relay.mail import MailSender
 from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
-from workers.startup.portal_role import portal_settings
 
 URL = "https://portal.example.org"
 

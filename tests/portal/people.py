@@ -11,6 +11,8 @@ from email.utils import parsedate_to_datetime
 from functools import cache
 from hashlib import sha256
 
+from frontends.portal.cookies import BrowserSecret
+from frontends.portal.sending import Sender
 from handlers.program.roles import standard_roles
 from messages.account import AccountLoginAttempted
 from messages.approval import (
@@ -27,8 +29,6 @@ from messages.session import session_hash
 from messages.values.identifiers import dea_is_valid, npi_is_valid
 from notifier.folder import _read
 from tests.helpers.seeds import chance
-from workers.portal.cookies import BrowserSecret
-from workers.portal.sending import Sender
 
 ADMINISTRATOR = "administrators@example.org"
 """The address that the settings name. It has no account, so it can send messages but not sign in."""

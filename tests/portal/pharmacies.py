@@ -5,11 +5,11 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
+from frontends.local.portal_user import PORTAL_USER
 from messages.dispenser import DispenserRegistered
 from tests.helpers.pharmacy_files import dispensing, file
 from tests.portal.patients import BORN_ON
 from tests.portal.people import made_up
-from workers.local.portal_user import PORTAL_USER
 
 
 @dataclass

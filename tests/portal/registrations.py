@@ -4,8 +4,8 @@ import hashlib
 import struct
 import zlib
 
+from frontends.portal import document_transfer, documents
 from messages.registration import RegistrationDocumentReceived
-from workers.portal import document_transfer, documents
 
 
 def png(text):

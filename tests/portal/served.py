@@ -12,6 +12,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from zoneinfo import ZoneInfo
 
+from frontends.portal.cookies import SESSION_COOKIE
+from frontends.portal.site import PortalSettings, Site
+from frontends.server_common.serve import open_listener, serve
 from handlers.program.policy import Policy
 from messages.sealing_key import SealingKey
 from tests.helpers.console import real_time
@@ -24,18 +27,15 @@ from tests.portal.chromium import WIDE, write_sheets
 from tests.portal.in_process import portal_in
 from tests.portal.people import People
 from workers.client import Publisher
-from workers.portal.cookies import SESSION_COOKIE
-from workers.portal.site import PortalSettings, Site
-from workers.server_common.serve import open_listener, serve
 
 VARIABLES = {
     "PMP_PORTAL_FORMS_PER_MINUTE": "10000", "PMP_CONSOLE_LISTEN": "", "PMP_HEALTH_LISTEN": "",
     "PMP_PROGRAMME__MAILS_PER_RECIPIENT_HOUR": "1000000",
 }  # fmt: skip
 _PMP_WITH_QUICK_HASHES = """
-import sys, handlers.secrets, tests.helpers.contexts, workers.cli
+import sys, handlers.secrets, tests.helpers.contexts, frontends.cli
 handlers.secrets.PasswordHasher = lambda: tests.helpers.contexts.QUICK_HASHER
-sys.exit(workers.cli.main())
+sys.exit(frontends.cli.main())
 """
 """The stories register and sign in many people. The integration tests run `pmp up` with the real, slow hash."""
 
@@ -107,7 +107,7 @@ class ServedSite:
         address = free_address()
         log = self.folder / f"log-{address.partition(':')[2]}"
         variables = os.environ | VARIABLES | {"PMP_PORTAL_LISTEN": address} | changed
-        process = Forked("workers.cli:main", ["portal"], variables, stdout=log, stderr=log, cwd=self.folder)
+        process = Forked("frontends.cli:main", ["portal"], variables, stdout=log, stderr=log, cwd=self.folder)
         self.stack.callback(lambda: process.returncode is None and process.kill())
         await until(lambda: "Ready" in log.read_text() or process.returncode is not None, "the portal is ready")
         assert process.returncode is None, log.read_text()

@@ -4,6 +4,7 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.portal.wording import format_date
 from handlers.history.activity_reports import approved_activity
 from handlers.history.searches import records
 from handlers.program.roles import standard_roles
@@ -11,7 +12,6 @@ from messages.history import HistoryActivityRequested, HistoryRequestDecided
 from messages.review import ReviewCaseClosed, ReviewCaseOpened
 from tests.portal.patients import fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER, made_up
-from workers.portal.wording import format_date
 
 pytestmark = pytest.mark.long
 

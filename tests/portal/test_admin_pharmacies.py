@@ -7,6 +7,7 @@ from datetime import date, timedelta
 
 import pytest
 
+from frontends.portal.wording import format_date
 from messages.account import AccountDeactivated
 from messages.credential import CredentialChanged
 from messages.dispensation import DispensationFileSubmitted
@@ -15,7 +16,6 @@ from store.dispensing import publishers, treatment_statuses
 from tests.helpers.databases import rows
 from tests.portal.people import made_up
 from tests.portal.pharmacies import Pharmacy, pharmacy
-from workers.portal.wording import format_date
 
 pytestmark = pytest.mark.long
 

@@ -7,14 +7,14 @@ import httpx2
 import pytest
 from structlog.testing import capture_logs
 
+from frontends.portal import app
+from frontends.server_common.broker_logins import RateLimit
 from messages.ticket import TicketOpened
 from tests.helpers.authenticator import generate_code
 from tests.portal.in_process import portal_in
 from tests.portal.people import DELEGATE
 from tests.portal.searches import MARIA
 from tests.portal.sign_in_steps import key_of, publish
-from workers.portal import app
-from workers.server_common.broker_logins import RateLimit
 
 pytestmark = [pytest.mark.long, pytest.mark.concurrent]
 

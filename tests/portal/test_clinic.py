@@ -5,6 +5,7 @@ from datetime import date
 
 import pytest
 
+from frontends.portal.cookies import SESSION_COOKIE, cookie_name
 from messages.account import AccountDeactivated
 from messages.delegate import DelegateLinked, DelegateUnlinked
 from messages.dispenser import DispenserRegistered
@@ -17,7 +18,6 @@ from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
 from tests.portal.searches import MARIA, requests_stored, searched, treats_maria
-from workers.portal.cookies import SESSION_COOKIE, cookie_name
 
 pytestmark = pytest.mark.long
 

@@ -4,13 +4,13 @@ import re
 
 import pytest
 
+from frontends.portal.trends import build_trend
 from handlers.measures.publishing import shown_quarters
 from handlers.sweeps import sweeps
 from messages.lists.figures import ListedMeasure, ListedQuarter
 from tests.helpers.prescribing import dispense, fills_by
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN
-from workers.portal.trends import build_trend
 from workers.scheduler.scheduler import Scheduler
 
 pytestmark = pytest.mark.long

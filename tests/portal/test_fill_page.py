@@ -9,6 +9,7 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.portal.wording import format_date
 from messages.account import AccountTermsPublished
 from messages.dispensation import DispensationZeroReported
 from messages.dispenser import DispenserRegistered
@@ -17,7 +18,6 @@ from tests.helpers.drug_table import put_drugs
 from tests.portal.patients import BORN_ON, asking
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
-from workers.portal.wording import format_date
 
 pytestmark = pytest.mark.long
 

@@ -200,7 +200,7 @@ async def test_only_the_health_page_answers_a_load_balancer(portal):
 
 
 async def test_the_health_page_fails_if_no_document_fits(portal, monkeypatch):
-    monkeypatch.setattr("workers.portal.documents.BYTES_MAX", 2**62)
+    monkeypatch.setattr("frontends.portal.documents.BYTES_MAX", 2**62)
     answer = await (await portal.browser()).client.get("/health")
     assert (answer.status_code, answer.json()) == (503, {"status": "failing", "cause": "disk_full"})
 

@@ -4,6 +4,11 @@ from datetime import date
 
 import pytest
 
+from frontends.portal import routing
+from frontends.portal.acting import NotAllowed, add_acting_user
+from frontends.portal.fields import Choice, Date, File, Password, Text
+from frontends.portal.forms import Form
+from frontends.portal.rendering import templates
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.delegate import DelegateUnlinked
 from messages.list import ListRequested
@@ -11,11 +16,6 @@ from messages.session import SignedIn
 from messages.ticket import TicketAnswered, TicketOpened
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER
-from workers.portal import routing
-from workers.portal.acting import NotAllowed, add_acting_user
-from workers.portal.fields import Choice, Date, File, Password, Text
-from workers.portal.forms import Form
-from workers.portal.rendering import templates
 
 ANSWERS = {
     "Your name": "Bo Lee",

@@ -11,15 +11,15 @@ import httpx2
 import pytest
 import structlog
 
+from frontends.cli import main
+from frontends.cli.senders import submit, watch
+from frontends.cli.senders.watched_folder import WatchedFolder
+from frontends.http_api.app import HttpApi
 from messages.codec import Limits
 from messages.envelope import ASAP
 from tests.helpers import sftp_server as sftp
 from tests.portal.in_process import Portal
 from tests.portal.pharmacies import Pharmacy, pharmacy, upload
-from workers.cli import main
-from workers.cli.senders import submit, watch
-from workers.cli.senders.watched_folder import WatchedFolder
-from workers.web.http_api import HttpApi
 
 pytestmark = pytest.mark.long
 

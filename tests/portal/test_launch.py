@@ -12,6 +12,14 @@ import pytest
 from starlette.responses import JSONResponse, RedirectResponse, Response, StreamingResponse
 from structlog.testing import capture_logs
 
+from frontends.local.site_settings import with_portal
+from frontends.portal.app import portal_app
+from frontends.portal.cookies import BrowserSecret
+from frontends.portal.launch import ehr as ehr_client
+from frontends.portal.launch import routes as launch_routes
+from frontends.portal.launch.keys import LaunchKeys
+from frontends.portal.sending import Refused, Sender
+from frontends.portal.site import Site
 from messages.account import AccountSuspended, AccountTermsPublished
 from messages.delegate import DelegateLinked, DelegateUnlinked
 from messages.errors import Misconfigured
@@ -22,15 +30,7 @@ from tests.portal.in_process import portal_in
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMINISTRATOR, DELEGATE, OFFICER, made_up
 from tests.portal.pharmacies import pharmacy, upload
-from tests.unit.workers.cli.conftest import pmp, site
-from workers.local.site_settings import with_portal
-from workers.portal.app import portal_app
-from workers.portal.cookies import BrowserSecret
-from workers.portal.launch import ehr as ehr_client
-from workers.portal.launch import routes as launch_routes
-from workers.portal.launch.keys import LaunchKeys
-from workers.portal.sending import Refused, Sender
-from workers.portal.site import Site
+from tests.unit.frontends.cli.conftest import pmp, site
 from workers.settings import load_settings
 from workers.settings.descriptions import format_value
 

@@ -13,6 +13,7 @@ from urllib.parse import urlsplit
 
 import pytest
 
+from frontends.portal.cookies import SESSION_COOKIE, cookie_name
 from handlers.outcomes import Done
 from messages.approval import ApprovalAdministratorDecided, ApprovalSupervisorDecided
 from messages.registration import RegistrationInformationSupplied
@@ -25,7 +26,6 @@ from tests.helpers import people
 from tests.helpers.email_journeys import JOURNEYS
 from tests.portal.in_process import URL, Portal, portal_in
 from tests.unit.handlers.bench import HandlerBench, example_programme
-from workers.portal.cookies import SESSION_COOKIE, cookie_name
 
 PUBLIC, EVERYONES_OWN, PRIVATE = "public", "each user has their own", "other users are refused"
 EXPECTED = {

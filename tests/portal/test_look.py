@@ -2,6 +2,8 @@
 
 import pytest
 
+from frontends.portal.navigation import current_link
+from frontends.servers.portal import portal_settings
 from messages.errors import Misconfigured
 from notifier.styles import theme
 from tests.helpers.site import SEALING_KEY
@@ -9,9 +11,7 @@ from tests.portal.in_process import portal_in
 from tests.portal.patients import asking
 from tests.portal.people import ADMIN
 from tests.portal.registrations import png
-from workers.portal.navigation import current_link
 from workers.settings import load_settings
-from workers.startup.portal_role import portal_settings
 
 pytestmark = pytest.mark.long
 

@@ -6,15 +6,15 @@ import pytest
 from pydantic import TypeAdapter, ValidationError
 from starlette.datastructures import ImmutableMultiDict
 
+from frontends.portal import wording
+from frontends.portal.fields import Choice, Date, Mistake, Password, Text
+from frontends.portal.form_data import FormData
+from frontends.portal.text_input import parse_addresses
 from messages.codec import fault_of
 from messages.message import Dea, Email, Ncpdp, Npi, PersonName, Phone, ShortLine
 from messages.review import ReviewCaseOpened
 from tests.portal.patients import asking
 from tests.portal.people import ADMIN, OFFICER
-from workers.portal import wording
-from workers.portal.fields import Choice, Date, Mistake, Password, Text
-from workers.portal.form_data import FormData
-from workers.portal.text_input import parse_addresses
 
 
 def read_date(month, day="", year=""):

@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.portal.forms import OUTDATED
 from messages.account import AccountCorrected, AccountSuspended, AccountTermsPublished
 from messages.approval import ApprovalAdministratorDecided
 from messages.conduct import ConductReported
@@ -15,7 +16,6 @@ from messages.ticket import TicketOpened
 from tests.portal.changing_routes import find_changing_routes
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, made_up
 from tests.portal.pharmacies import pharmacy
-from workers.portal.forms import OUTDATED
 
 PROTECTED = {
     "admin": [

@@ -6,6 +6,7 @@ from hashlib import sha256
 
 import pytest
 
+from frontends.portal.pages.administrators import cards
 from messages.dispensation import DispensationRecordSubmitted
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
@@ -13,7 +14,6 @@ from store.patients import proposals
 from tests.helpers.records import record
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, OFFICER
-from workers.portal.pages.administrators import cards
 from workers.scheduler.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long

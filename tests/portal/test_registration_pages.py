@@ -5,6 +5,8 @@ from datetime import date
 
 import pytest
 
+from frontends.cli.installers import admin as command
+from frontends.portal import documents
 from messages.account import AccountDeactivated, AccountTermsPublished
 from messages.approval import ApprovalAgencyListReceived, ApprovalSupervisorDecided
 from messages.errors import Permanent
@@ -12,8 +14,6 @@ from messages.registration import RegistrationInformationSupplied
 from tests.helpers.databases import change
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD
-from workers.cli.installers import admin as command
-from workers.portal import documents
 
 pytestmark = pytest.mark.long
 

@@ -11,6 +11,9 @@ import httpx2
 import pytest
 from starlette.applications import Starlette
 
+from frontends.cli.installers import site as site_commands
+from frontends.http_api.fhir_routes import mount_fhir_routes
+from frontends.portal.sending import Refused
 from handlers.program.roles import Credential, Role, load_roles, standard_roles
 from messages.approval import ApprovalAdministratorDecided, ApprovalTrainingCompleted
 from messages.card import CardChecked
@@ -26,9 +29,6 @@ from tests.helpers.people import apply, link, open_account, own_numbers
 from tests.helpers.seeds import SerialNumbers
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMINISTRATOR, PASSWORD, made_up
-from workers.cli.installers import site as site_commands
-from workers.portal.sending import Refused
-from workers.web.fhir_routes import mount_fhir_routes
 
 pytestmark = pytest.mark.long
 

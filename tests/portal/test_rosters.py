@@ -2,12 +2,12 @@
 
 import pytest
 
+from frontends.portal.sending import Refused
 from messages.approval import ApprovalAgencyListReceived
 from messages.history import HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseOpened
 from tests.portal.patients import BORN_ON, fills
 from tests.portal.people import ADMIN, ADMINISTRATOR, OFFICER
-from workers.portal.sending import Refused
 
 
 async def with_case(portal, role):

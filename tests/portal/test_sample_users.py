@@ -2,7 +2,7 @@
 
 import pytest
 
-from workers.local.sample_files import write_sample_files
+from frontends.local.sample_files import write_sample_files
 
 pytestmark = pytest.mark.long
 

@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from workers.portal import session_cache
-from workers.portal.cookies import BrowserSecret
+from frontends.portal import session_cache
+from frontends.portal.cookies import BrowserSecret
 
 
 @pytest.fixture

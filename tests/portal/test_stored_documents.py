@@ -6,11 +6,11 @@ from hashlib import sha256
 
 import pytest
 
+from frontends.portal import document_transfer, documents
+from frontends.portal.document_transfer import FolderCopier
 from messages.errors import BrokerAway
 from messages.registration import PART_BYTES
 from tests.portal.registrations import png, put_into_folder, upload
-from workers.portal import document_transfer, documents
-from workers.portal.document_transfer import FolderCopier
 
 SCAN = b"%PDF-" + random.Random(1).randbytes(2 * PART_BYTES)
 

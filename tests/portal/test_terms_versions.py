@@ -4,9 +4,9 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.portal.sending import Refused
 from messages.account import AccountTermsCanceled
 from tests.portal.people import ADMIN
-from workers.portal.sending import Refused
 
 
 async def publish(portal, browser, version, days):

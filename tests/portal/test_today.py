@@ -5,6 +5,8 @@ from datetime import date, timedelta
 
 import pytest
 
+from frontends.portal.routing import all_pages
+from frontends.portal.sending import Refused
 from handlers.digest import sections
 from handlers.sweeps import sweeps
 from messages.approval import ApprovalFollowedUp
@@ -19,8 +21,6 @@ from store.operations import failures
 from store.reviews import reviews
 from tests.portal.patients import BORN_ON
 from tests.portal.people import ADMIN, ADMINISTRATOR
-from workers.portal.routing import all_pages
-from workers.portal.sending import Refused
 from workers.scheduler.scheduler import Scheduler
 
 pytestmark = pytest.mark.long

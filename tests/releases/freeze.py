@@ -17,6 +17,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.http_api.specifications import asyncapi, openapi
 from messages.events import events
 from store.statements import migrations
 from tests.helpers.servers import fresh_database
@@ -26,9 +27,8 @@ from tests.releases.migration_digests import ENGINES, digest_of
 from tests.releases.printed import printed
 from tests.releases.stores.copies import STORES
 from tests.releases.surface import ROOT, export_headers, public_surface
-from tests.unit.workers.cli.conftest import pmp, site
+from tests.unit.frontends.cli.conftest import pmp, site
 from tests.unit.workers.processing import bench, threads
-from workers.web.specifications import asyncapi, openapi
 
 __all__ = ["answered", "bench", "pmp", "printed", "site", "threads"]
 

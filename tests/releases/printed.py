@@ -17,7 +17,7 @@ from tests.helpers.databases import sqlite_store
 from tests.helpers.running import runs_well
 from tests.helpers.site import SEALING_KEY
 from tests.releases.answers import FILES, busy_office, history_answers, keys_of
-from tests.unit.workers.cli.filled_store import fill, rows
+from tests.unit.frontends.cli.filled_store import fill, rows
 
 _FILE = FILES / "partly_accepted.R05+R12+R14.record-errors.dat"
 _MAIL = "To: a@example.org\nDate: Mon, 15 Jun 2026 15:00:00 +0000\nSubject: A test\n\nIt works.\n"

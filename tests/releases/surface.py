@@ -19,6 +19,12 @@ from prometheus_client.metrics import MetricWrapperBase
 from pydantic import BaseModel
 from starlette.routing import Mount
 
+from frontends.cli.app import _app
+from frontends.console.app import console_app
+from frontends.http_api.app import HttpApi
+from frontends.http_api.fhir_routes import mount_fhir_routes
+from frontends.http_api.specifications import openapi
+from frontends.portal.app import portal_app
 from handlers.digest import sections_by_key
 from handlers.measures.study_rows import StudyRow
 from handlers.operations.alert_help import HELP
@@ -33,16 +39,10 @@ from notifier.catalog import load_catalog
 from store.statements import load_retired_writes, statements
 from tests.helpers.console import site_of
 from workers.broker.topology import plan_topology
-from workers.cli.app import _app
 from workers.infrastructure import metrics
-from workers.portal.app import portal_app
+from workers.monitoring import health
 from workers.settings import Settings
 from workers.settings.descriptions import format_value
-from workers.web import health
-from workers.web.console.app import console_app
-from workers.web.fhir_routes import mount_fhir_routes
-from workers.web.http_api import HttpApi
-from workers.web.specifications import openapi
 
 ROOT = Path(__file__).parents[2]
 CLIENT = (
@@ -166,7 +166,9 @@ def _python(owner, one):
     if inspect.isfunction(one) or inspect.ismethod(one):
         yield from _parameters(owner, one)
     elif inspect.isclass(one):
-        ours = [base for base in one.__mro__ if base.__module__.startswith(("workers", "handlers", "messages"))]
+        ours = [
+            base for base in one.__mro__ if base.__module__.startswith(("frontends", "workers", "handlers", "messages"))
+        ]
         is_model = issubclass(one, BaseModel)  # its fields are in schemas.json
         if not is_model and any("__init__" in vars(base) for base in ours):
             yield from _parameters(owner, one)

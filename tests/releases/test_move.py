@@ -13,13 +13,14 @@ from unittest.mock import patch
 import asyncpg
 import pytest
 
+from frontends import cli
 from messages.errors import Misconfigured
 from store.recovery import move, table_copy
 from tests.helpers.forked import Forked, run_pmp
 from tests.helpers.postgres import list_tables_without_replica_identity
 from tests.helpers.servers import fresh_database
 from tests.releases.stores.copies import HERE, STORES, restore, settings_of
-from workers import cli, factory
+from workers import factory
 
 CHANGED_BY_THE_MOVE = {"journal_changes", "journal_coverage", "journal_head", "audit_heads"}
 EXTENDED_BY_THE_MOVE = {"audit", "operator_acts", "journal_notes", "journal_record_ids"}

@@ -10,6 +10,7 @@ from typing import get_args
 import pytest
 from jsonschema import Draft202012Validator
 
+from frontends.http_api.specifications import asyncapi, openapi
 from messages.asap.report import Verdict
 from messages.asap.severities import Severity
 from tests.helpers.schema_changes import breaking_changes
@@ -17,7 +18,6 @@ from tests.releases.answers import answer_keys, answered
 from tests.releases.frozen import RELEASES, document, lines
 from tests.releases.intended_breaks import without_intended
 from tests.unit.workers.processing import bench, threads
-from workers.web.specifications import asyncapi, openapi
 
 pytestmark = pytest.mark.long
 

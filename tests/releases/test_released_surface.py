@@ -8,7 +8,7 @@ from tests.releases.frozen import lines
 from tests.releases.intended_breaks import without_intended
 from tests.releases.printed import printed
 from tests.releases.surface import export_headers, public_surface
-from tests.unit.workers.cli.conftest import pmp, site
+from tests.unit.frontends.cli.conftest import pmp, site
 
 __all__ = ["pmp", "printed", "site"]  # fixtures
 

@@ -10,7 +10,7 @@ import pytest
 from store.statements import migrations
 from tests.conformance.change import change
 from tests.helpers.every_row import every_row
-from tests.unit.workers.cli.conftest import pmp, site, site_keys
+from tests.unit.frontends.cli.conftest import pmp, site, site_keys
 
 pytestmark = pytest.mark.long
 

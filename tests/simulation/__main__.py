@@ -10,16 +10,16 @@ from typing import Annotated
 
 from cyclopts import Parameter, validators
 
+from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
+from frontends.cli.output import print_json, print_line, progress_bar
+from frontends.command_support.files import raise_os_errors_as_malformed
+from frontends.command_support.terminal import print_notice
 from tests.simulation import run as simulation
 from tests.simulation.command import run
 from tests.simulation.judge import FULL_DAYS
 from tests.simulation.place import emptied
 from tests.simulation.show import report, show
 from tests.simulation.whole_state import play_two_years
-from workers.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
-from workers.cli.output import print_json, print_line, progress_bar
-from workers.command_support.files import raise_os_errors_as_malformed
-from workers.command_support.terminal import print_notice
 from workers.infrastructure import logs
 
 _SEED = 20_251_028

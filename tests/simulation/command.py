@@ -7,10 +7,10 @@ from collections.abc import Awaitable, Callable
 
 from cyclopts import App
 
+from frontends.cli.app import exit_code
+from frontends.command_support.terminal import print_notice, sanitize_text
+from frontends.local.site_file import forget_site_variables
 from messages.errors import PmpError
-from workers.cli.app import exit_code
-from workers.command_support.terminal import print_notice, sanitize_text
-from workers.local.site_file import forget_site_variables
 
 
 def run(command: Callable[..., Awaitable[int]], name: str) -> None:

@@ -13,6 +13,9 @@ from pathlib import Path
 
 from pydantic import SecretStr
 
+from frontends.local.private import Say
+from frontends.local.site_broker import running_broker, start_in_thread
+from frontends.local.up import prepare_site
 from handlers.patients.keys import use_secret
 from handlers.patients.lookup import derive_patient_key
 from messages.errors import BrokerAway, Misconfigured
@@ -36,9 +39,6 @@ from tests.simulation.story import expect
 from tests.simulation.story.cast import Cast
 from tests.simulation.story.script import Script
 from workers.factory import build_management_client
-from workers.local.private import Say
-from workers.local.site_broker import running_broker, start_in_thread
-from workers.local.up import prepare_site
 from workers.settings import Settings
 
 COVERED_DAYS = 8

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Iterator
 from datetime import date
 
+from frontends.local.private import Say
 from tests.simulation.checks import Check
 from tests.simulation.judge import mails_of, written
 from tests.simulation.run import Result
-from workers.local.private import Say
 
 OUTCOMES = ("done", "refused", "waiting", "dead")
 GROUPS = {

@@ -7,9 +7,9 @@ from contextlib import ExitStack
 from bench.warnings.accounts.state import ACCOUNTS_MIN, CHECKOUT, play_state
 from bench.warnings.notifications.measures import Measure
 from bench.warnings.notifications.script import Version
+from frontends.local.private import Say
 from tests.helpers.postgres import postgres_server
 from tests.simulation.checks import Check
-from workers.local.private import Say
 
 
 def play_two_years(say: Say, *, postgres: bool) -> list[Check]:

@@ -11,6 +11,7 @@ from typing import Protocol
 
 import pytest
 
+from frontends.local.rabbitmq import Broker
 from handlers.program.publishers import Publishers
 from messages.message import GROUPS
 from tests.helpers.broker_users import broker_user
@@ -18,7 +19,6 @@ from tests.helpers.mail_sink import MailSink
 from tests.helpers.site import site_on
 from tests.stories.mails import PORTAL
 from tests.stories.system import RunningSystem, run_system
-from workers.local.rabbitmq import Broker
 
 
 class Settle(Protocol):

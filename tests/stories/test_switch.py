@@ -92,7 +92,7 @@ async def a_killed_import_continues(system, folder):
     rows = [{"csp_number": f"OLD.{n}", "name": "Retired", "status": "lapsed"} for n in range(1500)]
     file, log = spreadsheet(folder / "many.csv", rows), folder / "killed"
     words = ["import", "licenses", file, "--why", "First try"]
-    process = Forked("workers.cli:main", words, os.environ, stdout=log, stderr=log)
+    process = Forked("frontends.cli:main", words, os.environ, stdout=log, stderr=log)
     await until(lambda: system.site.counted.number(query) > 0, "the first batch is stored")
     if process.returncode is None:
         process.kill()

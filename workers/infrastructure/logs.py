@@ -76,7 +76,7 @@ def list_frames(error: BaseException) -> list[str]:
 
 # The path is matched from the root, because a folder above it may be named like a package, as in /srv/workers/pmp.
 _ROOT = __file__.rpartition("workers/infrastructure/")[0]
-_OWN_SOURCE_FILE = re.compile(rf"{re.escape(_ROOT)}((?:handlers|messages|store|notifier|workers)/.+\.py)")
+_OWN_SOURCE_FILE = re.compile(rf"{re.escape(_ROOT)}((?:handlers|messages|store|notifier|workers|frontends)/.+\.py)")
 _ENGINES = "store/engines/"
 
 

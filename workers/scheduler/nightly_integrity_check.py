@@ -34,7 +34,7 @@ _RETRY_DELAY_FIRST: Final = timedelta(minutes=10)
 _RETRY_DELAY_MAX: Final = timedelta(hours=2)
 """The check reads the whole database, so one that keeps ending without a result must not run all day."""
 COMMAND: Final = (
-    "nice", "-n", "10", sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", "prove",
+    "nice", "-n", "10", sys.executable, "-c", "import sys; from frontends.cli import main; sys.exit(main())", "prove",
 )  # fmt: skip
 
 

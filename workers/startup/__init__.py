@@ -7,7 +7,7 @@ current messages within a deadline, and exits.
 
 Words with a special meaning:
 
-* A *role* is what a process does: worker, relay, scheduler or web. The portal and the SFTP server run without a database.
+* A *role* is what a process does: worker, relay, scheduler or web.
 * A *service* is a function that a background loop calls repeatedly, and ``Process.serve`` starts such a loop.
 * *Interactive* work is work for which a user may be waiting. *Bulk work* is files, imports, the backlog, scheduled jobs and the
   projection.
@@ -20,5 +20,4 @@ Read the main modules in this order:
 
 1. ``process.py`` has the shared state, ``consumers.py`` builds the consumers, and ``checks.py`` starts the periodic checks.
 2. ``bulk_work.py`` assembles the bulk work. ``bulk_process.py`` supervises the child process, and ``bulk_main.py`` runs in it.
-3. ``portal_role.py`` and ``sftp_role.py`` start the optional servers.
 """

@@ -1,11 +1,11 @@
 """Rule 21: the command tells the workers about the rows of a license list that it rejects for their status."""
 
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from handlers.digest import DigestContext, sections_by_key
 from messages.import_ import ImportAccounts, ImportedAccount
 from tests.correction.site import open_site
 from tests.helpers.vendor import account, spreadsheet
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 
 
 async def test_only_active_users_rows_with_an_unknown_status_become_tasks(store_url, tmp_path):

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
+from frontends.patient_report.gaps import describe_reported_days, list_older_missing_days
+from frontends.patient_report.page import report_page
 from messages.dispensation import DispensationFileSubmitted
 from messages.dispenser import DispenserClosed
 from messages.history import Period
 from tests.helpers.pharmacy_files import file
 from tests.helpers.reporting_month import DEA, ReportingMonth, fill, june
-from workers.patient_report.gaps import describe_reported_days, list_older_missing_days
-from workers.patient_report.page import report_page
 
 
 @pytest.fixture

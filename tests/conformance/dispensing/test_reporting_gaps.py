@@ -11,6 +11,7 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.patient_report.gaps import late_pharmacies
 from handlers.outcomes import DONE, Done, Refuse
 from messages.dispensation import DispensationFileSubmitted, DispensationZeroReported
 from messages.dispenser import (
@@ -26,7 +27,6 @@ from messages.import_ import ImportDispensers
 from tests.helpers.databases import change, rows
 from tests.helpers.pharmacy_files import file, hand_in
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
-from workers.patient_report.gaps import late_pharmacies
 
 
 @pytest.fixture

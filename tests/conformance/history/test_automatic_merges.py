@@ -5,6 +5,7 @@ from functools import partial
 
 import pytest
 
+from frontends.patient_report.page import answer_page
 from handlers.history.disclosure.approved_records import load_approved_records
 from handlers.outcomes import Done
 from handlers.patients.automatic_merges import apply_check, check_next_match
@@ -28,7 +29,6 @@ from tests.helpers.people import OFFICER, open_account
 from tests.helpers.records import NOW, bring, record
 from tests.helpers.reminders import DAY, Practice
 from tests.unit.handlers.bench import HandlerBench, example_programme
-from workers.patient_report.page import answer_page
 
 
 async def fill(office, last_name, **details):

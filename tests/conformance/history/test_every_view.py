@@ -171,7 +171,7 @@ EXEMPT = {
 RECORDING_COMMANDS = {
     "pmp history", "pmp history fills", "pmp history copy", "pmp lists", "pmp publish", "pmp patients show", "pmp alerts show",
 }  # fmt: skip
-"""tests/unit/workers/cli/test_cli_views.py runs these."""
+"""tests/unit/frontends/cli/test_cli_views.py runs these."""
 COMMANDS_WITHOUT_PATIENTS = {
     "pmp": "up run worker relay scheduler web portal sftp migrate sweep clock check submit measures status health messages "
     "trace reconcile prove recover pause resume strengths doctor settings roles demo simulate",

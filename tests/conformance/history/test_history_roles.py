@@ -8,6 +8,7 @@ from typing import Any
 
 import pytest
 
+from frontends.patient_report.page import report_page
 from handlers.outcomes import Refuse
 from messages.history import HistoryActivityRequested, HistoryCopyRequested, HistoryReportReopened, Period
 from messages.history_report import HistoryAnswer
@@ -19,7 +20,6 @@ from tests.conformance.history.identities import PASSPORT
 from tests.helpers.histories import SearchOffice, a_key
 from tests.helpers.people import OFFICER, PRESCRIBER, open_account
 from tests.helpers.records import bring, know_drugs, record
-from workers.patient_report.page import report_page
 
 ROBIN = ("Robin", "Example", "1980-01-31")
 SAM = {"last_name": "PRESCRIBER", "first_name": "SAM"}

@@ -5,13 +5,13 @@ from dataclasses import replace
 import pytest
 
 from bench.load import dea_number
+from frontends.patient_report.page import report_summary
 from handlers.program.policy import Policy
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from tests.clinical.clinic import Clinic
 from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.records import OPIOID, know_drugs
 from workers.factory import use_patient_secret
-from workers.patient_report.page import report_summary
 
 FORMER, CURRENT, NPI = {"dea": dea_number(70)}, {"dea": dea_number(80)}, {"npi": "1234567893"}
 ENTRY = {"name": "Elm Drugs", "dispenser_kind": "pharmacy", "contact_email": "elm@example.org"}

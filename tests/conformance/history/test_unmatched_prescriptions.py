@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.cli.program_staff.history_output import print_activity_report
 from messages.history import HistoryActivityRequested
 from messages.patient import PatientMerged
 from tests.helpers.databases import rows
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, bring, record
-from workers.cli.program_staff.history_output import print_activity_report
 
 TODAY = NOW.date()
 OWN = {"prescriber": {"dea": "AS1234563", "last_name": "Sample ADA", "first_name": "SAM"}, "filled_on": TODAY}

@@ -5,6 +5,8 @@ from itertools import pairwise
 
 import pytest
 
+from frontends.fhir.response import build_parameters_response
+from frontends.patient_report.page import report_page
 from handlers.outcomes import Done
 from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from messages.history import HistoryCopyRequested
@@ -18,8 +20,6 @@ from tests.helpers.databases import change
 from tests.helpers.patient_matches import ADMINISTRATOR
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, bring
-from workers.fhir.response import build_parameters_response
-from workers.patient_report.page import report_page
 
 ROBIN = ("ALDER", "ROBIN", "1980-03-04", "06103")
 MISTYPED = ("ALDER", "ROBIN", "1980-04-03", "06103")

@@ -4,12 +4,12 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.fhir.response import build_parameters_response
+from frontends.patient_report.page import answer_page
 from store.operations import paused, unprocessed
 from store.operations.audit import Operator
 from tests.helpers.backlogs import RECEIVED_AT, let_a_file_wait
 from tests.helpers.records import NOW
-from workers.fhir.response import build_parameters_response
-from workers.patient_report.page import answer_page
 
 ROBIN = ("Robin", "Alder", "1980-03-04")
 QUESTIONS = {

@@ -9,12 +9,12 @@ from itertools import count
 from pathlib import Path
 
 from bench.load import dea_number
+from frontends.cli.program_staff.export import export
 from messages.dispenser import DispenserRegistered
 from tests.conformance.measures import quarter
 from tests.helpers.histories import SearchOffice
 from tests.helpers.records import NOW
 from tests.helpers.vendor import rows_in
-from workers.cli.program_staff.export import export
 
 CLINIC = 7
 """The pharmacy that is a treatment program. Those with a lower number are not."""
@@ -29,7 +29,7 @@ class Exporter:
     @classmethod
     async def begin(cls, store, store_url, folder, monkeypatch):
         monkeypatch.setenv("PMP_STORE", store_url)
-        monkeypatch.setattr("workers.cli.bulk_actions.now", lambda: NOW)
+        monkeypatch.setattr("frontends.cli.bulk_actions.now", lambda: NOW)
         folder.mkdir()
         return cls(await quarter.open_office(store), folder)
 

@@ -8,6 +8,8 @@ from datetime import UTC, datetime
 import pytest
 
 from bench.load import dea_number
+from frontends.cli.app import WrongUse
+from frontends.cli.program_staff.measures import measures
 from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import NotMeasurable
@@ -26,8 +28,6 @@ from tests.helpers.databases import change, rows
 from tests.helpers.people import open_account, own_numbers
 from tests.helpers.records import NOW, bring
 from tests.helpers.vendor import rows_in
-from workers.cli.app import WrongUse
-from workers.cli.program_staff.measures import measures
 
 
 @pytest.fixture

@@ -16,6 +16,10 @@ from pathlib import Path
 import pytest
 
 from bench.load import dea_number
+from frontends.cli.app import WrongUse
+from frontends.cli.program_staff.export import export
+from frontends.command_support.sorting import LineSorter
+from frontends.data_import.fills import FillReader
 from handlers.measures import study
 from handlers.measures.results import NotMeasurable
 from handlers.measures.study_rows import StudyRow
@@ -34,10 +38,6 @@ from tests.helpers.asap_writer import write_transaction
 from tests.helpers.databases import change, rows
 from tests.helpers.people import PRESCRIBER, open_account, own_numbers
 from tests.helpers.records import NOW, bring
-from workers.cli.app import WrongUse
-from workers.cli.program_staff.export import export
-from workers.command_support.sorting import LineSorter
-from workers.data_import.fills import FillReader
 
 pytestmark = pytest.mark.concurrent
 
@@ -394,7 +394,7 @@ async def test_an_interrupted_export_stops_at_once_and_leaves_no_file(exporter, 
     assert "0.csv was not created" in " ".join(capsys.readouterr().err.split())
 
 
-@pytest.mark.parametrize("step", ["workers.command_support.sorting.LineSorter.add", "os.fsync"])
+@pytest.mark.parametrize("step", ["frontends.command_support.sorting.LineSorter.add", "os.fsync"])
 async def test_a_full_disk_leaves_no_file(exporter, store, monkeypatch, step):
     def fail(*_):
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))

@@ -9,6 +9,7 @@ from random import Random
 import pytest
 
 from bench.load import dea_number
+from frontends.cli.program_staff.measures import measures
 from handlers.measures import study
 from messages.patient import PatientMerged
 from store.contract import is_postgres
@@ -20,7 +21,6 @@ from tests.helpers.databases import change
 from tests.helpers.people import open_account, own_numbers
 from tests.helpers.records import NOW, bring
 from tests.helpers.vendor import rows_in
-from workers.cli.program_staff.measures import measures
 
 MANUAL = Path(__file__).parents[3] / "docs/operations/study.md"
 NPI = own_numbers("DOC")["npi"]

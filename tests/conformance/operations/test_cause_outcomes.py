@@ -2,7 +2,7 @@
 
 from store.messaging import dead_letters
 from tests.helpers.databases import change
-from tests.unit.workers.web.console_desk import fail
+from tests.unit.frontends.console.console_desk import fail
 
 
 async def test_only_replayed_and_discarded_messages_have_an_outcome(store):

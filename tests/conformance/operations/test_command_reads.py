@@ -5,11 +5,11 @@ import threading
 
 import pytest
 
+from frontends.cli.app import open_existing_store
 from messages.errors import StoreTooSlow
 from store.contract import is_postgres
 from store.statements import _statement
 from tests.helpers.databases import rows
-from workers.cli.app import open_existing_store
 from workers.factory import open_store
 from workers.settings import load_settings
 

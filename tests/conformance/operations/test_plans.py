@@ -12,6 +12,8 @@ from pathlib import Path
 import asyncpg
 import pytest
 
+from frontends.console.app import ROUTES, console_app
+from frontends.servers.web import create_sign_in_link
 from store.contract import Row, Value
 from store.engines.postgres import open_postgres
 from store.engines.sqlite import SqliteStore, SqliteTransaction
@@ -21,8 +23,6 @@ from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.site_at_night import at_night
 from tests.helpers.web import Browser
 from workers.settings import load_settings
-from workers.web.console.app import ROUTES, console_app
-from workers.web.role import create_sign_in_link
 
 pytestmark = pytest.mark.long
 

@@ -8,12 +8,12 @@ from pathlib import Path
 
 from nacl.public import PrivateKey, SealedBox
 
+from frontends.http_api.request_secrets import RequestSecrets
 from handlers.secrets import Vault
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
 from messages.message import kinds, sealed_fields
 from store.messaging import sealings
-from workers.web.request_secrets import RequestSecrets
 
 SAMPLES = Path(__file__).parents[3] / "messages" / "samples"
 NOW = datetime(2026, 6, 15, 15, 0, 0, 999_999, tzinfo=UTC)

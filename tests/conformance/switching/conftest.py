@@ -6,14 +6,14 @@ from contextlib import nullcontext
 
 import pytest
 
+from frontends.cli.importing import commands, run
+from frontends.data_import import fills as fill_reader
+from frontends.data_import import snapshot
 from messages.message import GROUPS
 from store.switching import snapshots
 from tests.helpers import records
 from tests.helpers.fill_imports import Operator
 from tests.portal.in_process import portal_in
-from workers.cli.importing import commands, run
-from workers.data_import import fills as fill_reader
-from workers.data_import import snapshot
 from workers.settings import load_settings
 
 

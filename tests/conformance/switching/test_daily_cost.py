@@ -32,7 +32,7 @@ async def measure(portal):
 
 @pytest.mark.parametrize("store_url", ["postgres"], indirect=True)  # SQLite's plans do not depend on the data.
 async def test_an_import_ten_times_as_large_costs_no_more(operator, monkeypatch):
-    monkeypatch.setattr("workers.data_import.fills._BATCH_ROWS", 1000)
+    monkeypatch.setattr("frontends.data_import.fills._BATCH_ROWS", 1000)
     clock = operator.portal.clock
     clock.later(hours=(15 - clock().hour) % 24)  # The day must not end during the test.
     await records.bring(operator.portal.store, records.record(product_id=UNKNOWN), now=clock())

@@ -2,12 +2,12 @@
 
 import pytest
 
+from frontends.data_import.fills import FILLS
 from handlers.patients.originals import read_original
 from messages.sheets.column_map import ColumnMap, parse_column_map
 from store.dispensing.number_holders import find_treatment_numbers
 from tests.helpers.fill_extracts import HEADER, ROW, Switch, asap, fill
 from tests.helpers.records import know_drugs
-from workers.data_import.fills import FILLS
 
 
 @pytest.fixture

@@ -14,6 +14,8 @@ from datetime import date, timedelta
 import pytest
 from openpyxl import Workbook
 
+from frontends.data_import.fills import FillReader
+from frontends.patient_report.page import report_page
 from handlers.dispensing.checks.fill_cells import build_cells
 from handlers.history.searches._advice import extract_warning
 from handlers.program.policy import Policy
@@ -35,8 +37,6 @@ from tests.helpers.fill_extracts import HEADER, MADE, ROW, Switch, asap, fill
 from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, bring, know_drugs
-from workers.data_import.fills import FillReader
-from workers.patient_report.page import report_page
 
 HOUR = timedelta(hours=1)
 

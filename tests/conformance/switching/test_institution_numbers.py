@@ -4,6 +4,7 @@ from datetime import UTC
 
 import pytest
 
+from frontends.data_import.batches import SheetReader
 from handlers.context import Context
 from handlers.registration.form import find_form_warnings
 from messages.sheets.column_map import ColumnMap
@@ -13,7 +14,6 @@ from store.registration import registrations
 from tests.helpers.histories import SearchOffice
 from tests.helpers.vendor import account, spreadsheet
 from tests.unit.handlers.bench import HandlerBench, example_programme
-from workers.data_import.batches import SheetReader
 
 HOSPITAL = "AH4444446"
 RESIDENT = "Medical Resident with Prescriptive Authority"

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import pytest
 
+from frontends.command_support.errors import WrongUse
 from handlers.history.contents.cautions import check_cutover
 from handlers.program.policy import Policy
 from handlers.switching.exports import TABLES
@@ -16,7 +17,6 @@ from store.switching import exports
 from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, NPI, OTHER, by_npi, many, row
 from tests.helpers.vendor import rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher, portal_in
-from workers.command_support.errors import WrongUse
 
 GOOD, BAD = row("A"), row("A", quantity="thirty")
 

@@ -4,6 +4,7 @@ import json
 
 import pytest
 
+from frontends.portal.pages.administrators.pharmacies import _FACILITIES
 from handlers.dispensing.registry.treatment_programs import is_protected
 from messages import dispenser as d
 from messages.import_ import ImportDispensers
@@ -11,7 +12,6 @@ from messages.sheets.tables import DISPENSERS
 from store.statements import migrations, split_script
 from tests.helpers.databases import change
 from tests.helpers.fill_imports import DEA, NCPDP, NPI, OTHER, row
-from workers.portal.pages.administrators.pharmacies import _FACILITIES
 
 pytestmark = pytest.mark.long
 

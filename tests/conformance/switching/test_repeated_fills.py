@@ -2,9 +2,9 @@
 
 import pytest
 
+from frontends.data_import.job import Counts
 from tests.helpers.fill_imports import FIRST, LAST, many, row
 from tests.helpers.vendor import rows_in
-from workers.data_import.job import Counts
 
 pytestmark = pytest.mark.long
 

@@ -4,6 +4,8 @@ from pathlib import Path
 
 import pytest
 
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from messages.account import AccountRevoked
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateLinked, DelegateUnlinked
@@ -14,8 +16,6 @@ from tests.helpers.databases import change
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, account, rows_in
 from tests.portal.people import ADMIN
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 
 pytestmark = pytest.mark.long
 

@@ -9,6 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from frontends.cli.app import WrongUse
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from handlers.switching import fills as fill_handlers
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserChanged, DispenserRegistered
@@ -19,9 +22,6 @@ from store.operations import overview
 from tests.helpers import records
 from tests.helpers.fill_extracts import asap, fill
 from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, LATER, NCPDP, NPI, OTHER, by_npi, many, row
-from workers.cli.app import WrongUse
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 from workers.settings import load_settings
 
 pytestmark = pytest.mark.long

@@ -6,6 +6,7 @@ from importlib.resources import files
 
 import pytest
 
+from frontends.fhir.response import build_parameters_response
 from handlers.dispensing.checks import json_records, parsing
 from handlers.patients import namesakes
 from handlers.program.policy import Policy
@@ -16,7 +17,6 @@ from tests.helpers.histories import OFFICE
 from tests.helpers.patient_matches import merge, proposals
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
-from workers.fhir.response import build_parameters_response
 
 ALDER = ("ADA", "Robin", "Alder", "1980-02-14")
 EXAMPLE = ("ADA", "Robin", "Example", "1980-01-01")

@@ -7,6 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from frontends.data_import.batches import SheetReader
+from frontends.data_import.license_list import LicenseListRun
 from handlers.program.roles import load_roles
 from handlers.switching.exports import TABLES
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
@@ -19,8 +21,6 @@ from tests.helpers.histories import SearchOffice
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, PHARMACY, account, spreadsheet
 from tests.unit.handlers.bench import HandlerBench, example_programme
-from workers.data_import.batches import SheetReader
-from workers.data_import.license_list import LicenseListRun
 
 FORMS = ("CSP.0002016", "2016", "0002016", "csp 2016", "CSP-0002016")
 

@@ -10,6 +10,8 @@ import pytest
 
 from bench.extracts import OldSystem, describe_fill, describe_review
 from bench.load import dea_number
+from frontends.cli.importing import commands, run
+from frontends.data_import import fills as fill_reader
 from handlers.operations.projection_status import read_projection_status
 from handlers.patients import keys
 from handlers.reviews.index_check import check_index
@@ -21,8 +23,6 @@ from tests.helpers import records
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change
 from tests.helpers.fill_imports import FIRST, LAST, LATER, Operator
 from tests.portal.in_process import DirectPublisher, portal_in
-from workers.cli.importing import commands, run
-from workers.data_import import fills as fill_reader
 from workers.scheduler import _stale_patients
 from workers.scheduler import projection as scheduling
 from workers.scheduler.projection import TreatmentsProjection

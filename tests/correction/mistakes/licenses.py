@@ -5,6 +5,8 @@ from __future__ import annotations
 from collections.abc import Callable
 from functools import partial
 
+from frontends.cli.importing import commands
+from frontends.cli.importing.run import Options
 from messages import import_ as i
 from tests.correction.site import InProcessSite, StepFailed
 from tests.correction.story import MISTAKE_DAYS, Action, Story
@@ -12,8 +14,6 @@ from tests.helpers.vendor import spreadsheet
 from tests.simulation.story.cast import PHYSICIAN
 from tests.simulation.story.joining import form
 from tests.simulation.story.script import on
-from workers.cli.importing import commands
-from workers.cli.importing.run import Options
 
 _Rows = list[dict[str, str]]
 _MORE_PRESCRIBERS = 12

@@ -9,6 +9,7 @@ from functools import partial
 from types import SimpleNamespace
 from typing import Any
 
+from frontends.fhir.response import build_parameters_response
 from messages import history as h
 from messages.history_report import HistoryAnswer
 from messages.review import ReviewCaseOpened
@@ -18,7 +19,6 @@ from tests.correction.tables import facts
 from tests.correction.views import list_views, report_of
 from tests.simulation.story.cast import Patient, Person
 from tests.simulation.story.script import CHIEF, on
-from workers.fhir.response import build_parameters_response
 
 PEOPLE = SimpleNamespace(
     administrator=facts.ADMINISTRATOR,

@@ -5,6 +5,7 @@ import itertools
 import signal
 from dataclasses import replace
 
+from frontends.servers.web import web_services
 from messages.errors import BrokerAway
 from tests.fault.enumerations import harness
 from tests.fault.enumerations.harness import locate, problems
@@ -45,7 +46,10 @@ class Life:
     async def run(self):
         self.loop.choose_fault, self.loop.skip_seconds = self.choose_fault, None
         earlier_tasks, earlier_wires = asyncio.all_tasks(), set(self.loop.wires)
-        process = harness.start_as("main", bootstrap.run(load_settings(), ("worker", "relay"), on_ready=self.ready.set))
+        process = harness.start_as(
+            "main",
+            bootstrap.run(load_settings(), ("worker", "relay"), web_services=web_services, on_ready=self.ready.set),
+        )
         using = asyncio.create_task(self.use())
         await asyncio.wait([process, using, self.stopped], timeout=300, return_when=asyncio.FIRST_COMPLETED)
         if using.done():

@@ -11,9 +11,10 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from pathlib import Path
 
+from frontends import cli
+from frontends.cli.services import processes
 from tests.campaign.clock import shared_offset
-from workers import cli, factory
-from workers.cli.services import processes
+from workers import factory
 from workers.infrastructure import service_loop
 
 FOLDER, WRONG_BY = "MISHAP_FOLDER", "MISHAP_CLOCK_WRONG_BY"
@@ -99,6 +100,6 @@ def main(words):
     factory.datetime, processes.BULK_COMMAND = Moved, ()
     real, waits = service_loop.wait_for_any, _Waits(folder, ahead)
     for name, module in list(sys.modules.items()):
-        if name.startswith("workers.") and vars(module).get("wait_for_any") is real:
+        if name.startswith(("frontends.", "workers.")) and vars(module).get("wait_for_any") is real:
             module.wait_for_any = waits.wait_in_loop if name in _LOOPS else waits.wait
     return cli.main(words)

@@ -5,12 +5,12 @@ import signal
 import socket
 from functools import partial
 
+from frontends.cli.app import EXIT_UNAVAILABLE
 from tests.fault.mishaps.clock import CLOSE_PORTS
 from tests.fault.mishaps.stage import Alert, Calm, Mishap, Refusal, nothing, running, settled
 from tests.helpers.certificates import DAY, chain_pem, key_pem, new_key, served_serial, whole_pem
 from tests.helpers.ports import free_port
 from tests.helpers.site import until
-from workers.cli.app import EXIT_UNAVAILABLE
 
 _COMMANDS = {"portal": "portal", "sftp": "sftp", "console": "web", "entrance": "run"}
 

@@ -11,12 +11,12 @@ from datetime import UTC, datetime, timedelta
 from itertools import count
 from pathlib import Path
 
+from frontends.local.rabbitmq import Broker
 from tests.campaign.clock import shared_offset
 from tests.fault.mishaps import clock
 from tests.helpers.forked import Forked
 from tests.helpers.idle import until_idle
 from tests.helpers.site import SubprocessSite, until
-from workers.local.rabbitmq import Broker
 
 STEP = timedelta(seconds=20)
 _OF_A_NEW_SITE = {"drugs_missing"}

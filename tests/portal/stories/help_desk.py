@@ -2,10 +2,10 @@
 
 from playwright.async_api import expect
 
+from frontends.portal.sending import Refused
 from messages.account import AccountLoginAttempted, AccountRevoked
 from tests.portal.chromium import check, fill, press, take_step
 from tests.portal.people import ADMIN, ADMINISTRATOR
-from workers.portal.sending import Refused
 
 
 async def lock_out(site, person):

@@ -4,13 +4,13 @@ from urllib.parse import urlencode
 
 from playwright.async_api import expect
 
+from frontends.server_common.serve import open_listener
 from messages.account import AccountTermsPublished
 from tests.portal.chromium import check, fill
 from tests.portal.ehr import mock_ehr, patient, practitioner, serving
 from tests.portal.in_process import portal_in
 from tests.portal.patients import fills
 from tests.portal.people import ADMINISTRATOR
-from workers.server_common.serve import open_listener
 
 _KEEPS_COOKIES = "(document.cookie = 'probe=1; SameSite=None; Secure', document.cookie.includes('probe'))"
 

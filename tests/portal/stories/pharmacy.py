@@ -5,11 +5,11 @@ from datetime import timedelta
 
 from playwright.async_api import expect
 
+from frontends.local.portal_user import PORTAL_USER
 from tests.portal.chromium import check, fill, press
 from tests.portal.patients import BORN_ON, asking, new_last_name
 from tests.portal.people import ADMIN, made_up
 from tests.portal.pharmacies import dogs_tramadol, pharmacy, reported
-from workers.local.portal_user import PORTAL_USER
 
 
 async def entered(site, own):

@@ -5,6 +5,7 @@ from datetime import timedelta
 import pytest
 from playwright.async_api import expect
 
+from frontends.portal.sending import Refused
 from messages.dispensation import DispensationFileSubmitted, DispensationZeroReported
 from messages.history import HistoryRequested
 from store.operations import failures
@@ -13,7 +14,6 @@ from tests.portal.chromium import NARROW, WIDE, check, check_as_shown, fill, ope
 from tests.portal.patients import BORN_ON, fills
 from tests.portal.people import OFFICER, PRESCRIBER, made_up
 from tests.portal.pharmacies import Pharmacy, pharmacy
-from workers.portal.sending import Refused
 
 SCAN = ("scan.png", b"\x89PNG\r\n\x1a\n a scan")
 TOBY = {"First name": "Toby", "Last name": "Quill", "Date of birth": BORN_ON}

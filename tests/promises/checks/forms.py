@@ -10,6 +10,14 @@ from typing import Any
 
 from starlette.requests import Request
 
+from frontends.fhir.response import build_parameters_response
+from frontends.patient_report.page import report_page
+from frontends.patient_report.view import build_view
+from frontends.portal.launch.keys import LaunchKeys
+from frontends.portal.launch.request_context import LaunchContext
+from frontends.portal.pages.clinicians.history_replies import show_report
+from frontends.portal.site import PortalSettings, Site
+from frontends.servers.portal import portal_settings
 from messages.history_report import HistoryAnswer, HistoryReport
 from messages.session import SignedIn
 from messages.values.date_display import format_date
@@ -17,15 +25,7 @@ from tests.helpers.site import SEALING_KEY
 from tests.promises.checks import Breaches
 from tests.promises.sight import Sight
 from tests.promises.world import World
-from workers.fhir.response import build_parameters_response
-from workers.patient_report.page import report_page
-from workers.patient_report.view import build_view
-from workers.portal.launch.keys import LaunchKeys
-from workers.portal.launch.request_context import LaunchContext
-from workers.portal.pages.clinicians.history_replies import show_report
-from workers.portal.site import PortalSettings, Site
 from workers.settings import load_settings
-from workers.startup.portal_role import portal_settings
 
 _ROUNDING_MME = 0.5
 

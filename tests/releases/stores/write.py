@@ -159,7 +159,7 @@ class Release:
 
 
 def pmp(where, *arguments):
-    command = [sys.executable, "-c", "import sys; from workers.cli import main; sys.exit(main())", *arguments]
+    command = [sys.executable, "-c", "import sys; from frontends.cli import main; sys.exit(main())", *arguments]
     subprocess.run(command, env=os.environ | {"PMP_STORE": where, "PMP_OPERATOR": "operator"}, check=True)
 
 

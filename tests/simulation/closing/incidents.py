@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
+from frontends.cli.operators.dead_letters import discard
 from messages.dispensation import DispensationUploadsDelayed
 from tests.simulation.checks import Check, compared
 from tests.simulation.office import ErrandOffice
 from tests.simulation.sent import SentMessage
 from tests.simulation.story.script import moment
-from workers.cli.operators.dead_letters import discard
 
 _ALERTS = {"failures": "3 messages failed", "uploads_wait": "2 SFTP uploads not forwarded for processing"}
 """Two of the three failed messages are those that have waited for a week (see ``story/desk.py``)."""

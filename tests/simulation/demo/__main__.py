@@ -2,10 +2,10 @@
 
 from __future__ import annotations
 
+from frontends.cli.app import load_environment_settings
+from frontends.cli.output import print_line
 from tests.simulation.command import run
 from tests.simulation.demo.play import run_demo
-from workers.cli.app import load_environment_settings
-from workers.cli.output import print_line
 
 
 async def demo() -> int:

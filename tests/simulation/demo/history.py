@@ -10,6 +10,7 @@ from datetime import date, timedelta
 from pathlib import Path
 from typing import Any
 
+from frontends.patient_report.page import report_page, report_summary
 from messages.envelope import JSON
 from messages.errors import Misconfigured
 from messages.history import Criteria
@@ -19,7 +20,6 @@ from tests.simulation.demo.day import Story
 from tests.simulation.story.cast import Person
 from workers.client import Publisher
 from workers.history_client import HistoryClient
-from workers.patient_report.page import report_page, report_summary
 
 PAGE = "history.html"
 

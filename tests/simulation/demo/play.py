@@ -9,6 +9,9 @@ from contextlib import AsyncExitStack
 from dataclasses import dataclass, field, replace
 from pathlib import Path
 
+from frontends.local.private import Say
+from frontends.local.site_broker import running_broker
+from frontends.local.up import prepare_site
 from messages.ticket import TicketAnswered
 from notifier.folder import read_folder
 from store.contract import Store, Transaction
@@ -31,9 +34,6 @@ from tests.simulation.story.cast import Person
 from tests.simulation.story.desk import STAFF
 from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
-from workers.local.private import Say
-from workers.local.site_broker import running_broker
-from workers.local.up import prepare_site
 from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import Settings
 

@@ -17,6 +17,7 @@ from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass, field
 from pathlib import Path
 
+from frontends.servers.web import web_services
 from messages.errors import Misconfigured
 from workers import bootstrap
 from workers.infrastructure import logs
@@ -100,7 +101,11 @@ async def _ended_well(process: Process) -> bool:
 async def _work(site: Settings) -> None:
     asyncio.get_running_loop().add_reader(sys.stdin.fileno(), _stop_with_input)
     await bootstrap.run(
-        site, ("worker", "relay"), on_ready=lambda: print("ready", flush=True), bulk_command=BULK_COMMAND
+        site,
+        ("worker", "relay"),
+        web_services=web_services,
+        on_ready=lambda: print("ready", flush=True),
+        bulk_command=BULK_COMMAND,
     )
 
 

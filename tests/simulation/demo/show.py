@@ -8,6 +8,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from frontends.local.private import Say
 from notifier.folder import StoredMail
 from tests.helpers.every_row import Tables
 from tests.simulation.checks import Check
@@ -15,7 +16,6 @@ from tests.simulation.demo.history import FILLS, ROBIN, TREATMENT_DAYS, AskedHis
 from tests.simulation.demo.main_job import APPROVED, PASSWORD_EXPIRING, REVIEW_DUE, TICKET_ANSWERED, MainJob
 from tests.simulation.demo.reminders import PASSWORD_DAYS_LEFT, ReminderDays
 from tests.simulation.play import Played
-from workers.local.private import Say
 
 OUTCOMES = (
     ("done", "accepted", "The workers applied the message to the database."),

@@ -9,7 +9,7 @@ from asyncio.subprocess import PIPE
 from datetime import datetime
 from unittest.mock import patch
 
-from workers.cli import main
+from frontends.cli import main
 from workers.settings import Settings
 
 
@@ -30,5 +30,5 @@ if __name__ == "__main__":
     import time_machine
 
     settings, moment = pickle.load(sys.stdin.buffer)
-    with time_machine.travel(moment, tick=False), patch("workers.cli.app.load_settings", return_value=settings):
+    with time_machine.travel(moment, tick=False), patch("frontends.cli.app.load_settings", return_value=settings):
         sys.exit(main())

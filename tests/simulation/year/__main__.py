@@ -10,12 +10,12 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
+from frontends.cli.output import print_line
 from tests.simulation.command import run
 from tests.simulation.run import own_postgres
 from tests.simulation.year.story import Story
 from tests.simulation.year.year import Year
 from workers import factory
-from workers.cli.output import print_line
 from workers.infrastructure import logs
 from workers.settings import load_settings
 

@@ -10,7 +10,7 @@ import pytest
 from prometheus_client import REGISTRY, Gauge
 
 from workers.infrastructure import metrics
-from workers.web import health
+from workers.monitoring import health
 
 ROOT = Path(__file__).parents[3]
 MODULES = (metrics, health)

@@ -12,15 +12,15 @@ import yaml
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 
+from frontends.local.rabbitmq import IMAGE
+from frontends.servers.portal import portal_settings, refuse_unsafe_portal
 from handlers.secrets import new_private_key
 from messages.errors import Misconfigured
 from messages.sealing_key import SealingKey
 from tests.helpers.site import SEALING_KEY
-from workers.local.rabbitmq import IMAGE
 from workers.settings import load_settings
 from workers.settings.descriptions import describe_settings
 from workers.settings.sources import warn_of_unknown_variables
-from workers.startup.portal_role import portal_settings, refuse_unsafe_portal
 
 ROOT = Path(__file__).parents[3]
 PINNED = re.compile(r"^([\w.-]+)==(\S+)", re.MULTILINE)

@@ -12,6 +12,7 @@ from importlib import resources
 import pytest
 from openpyxl.xml.constants import SHEET_MAIN_NS
 
+from frontends.cli.program_staff.drug_loads import read_stream
 from handlers.drugs.table import DrugFiles
 from messages.errors import Malformed, Permanent
 from messages.files import workbooks
@@ -20,7 +21,6 @@ from messages.files.table_files import open_table
 from messages.files.tables import Layout
 from tests.helpers.archives import zipped
 from tests.unit.messages.workbooks import HEADER, PEOPLE, SHEET, rows_of, with_row, workbook
-from workers.cli.program_staff.drug_loads import read_stream
 
 LIMITS = ArchiveLimits(2**30)
 ROW = ["Secret", "06103", "1970-01-31", 30]
@@ -165,7 +165,7 @@ def test_a_form_that_is_not_read_is_named(form):
 
 
 def test_a_hidden_sheet_of_drugs_is_neither_loaded_nor_left_out():
-    with resources.files("workers").joinpath("cli", "example_drugs.csv").open() as file:
+    with resources.files("frontends").joinpath("cli", "example_drugs.csv").open() as file:
         drugs = list(csv.reader(file))
     content = workbook(drugs[:2], [drugs[0], *drugs[2:]], change=hiding("S2"))
     with pytest.raises(Permanent, match="hidden sheet S2: This sheet contains a table"):

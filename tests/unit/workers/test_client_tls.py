@@ -9,13 +9,13 @@ from io import BytesIO
 import pytest
 from yarl import URL
 
+from frontends.cli.program_staff.drug_downloads import download
 from messages.errors import PmpError
 from messages.tls import ClientTls, client_context, explain_certificate_error, shared_client_context
 from notifier.oauth import NoToken, OAuthClient, TokenCache
 from notifier.smtp import SmtpSettings, SmtpTransport
 from workers.broker.connection import _build_tls_context, open_connection
 from workers.broker.management import Management
-from workers.cli.program_staff.drug_downloads import download
 from workers.factory import open_store
 from workers.settings import load_settings
 from workers.settings.verified_tls import postgres_tls

@@ -6,10 +6,10 @@ import pytest
 from aiormq.exceptions import ChannelAccessRefused, ChannelPreconditionFailed
 from starlette.requests import Request
 
+from frontends.http_api.app import on_error
 from messages.errors import Malformed, NotAuthorised
 from workers.broker.channel import PublishingChannel
 from workers.client import Publisher
-from workers.web.http_api import on_error
 
 TEXT = "PRECONDITION_FAILED - message size 2049 is larger than configured max size 2048"
 

@@ -19,7 +19,7 @@ from tests.helpers.databases import sqlite_with_tables
 from tests.helpers.drug_table import put_drugs, read_drugs
 
 SAMPLES = Path(__file__).parents[3] / "samples" / "drugs"
-DRUGS = Path(__file__).parents[4] / "workers" / "cli" / "example_drugs.csv"
+DRUGS = Path(__file__).parents[4] / "frontends" / "cli" / "example_drugs.csv"
 HEADER = ",".join(CSV_COLUMNS)
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 

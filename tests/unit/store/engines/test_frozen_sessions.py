@@ -9,12 +9,12 @@ from urllib.parse import urlsplit
 import asyncpg
 import pytest
 
+from frontends.cli.installers._view_check import examine_views
 from messages.errors import StoreAway
 from store.engines import frozen_sessions
 from store.engines.postgres import open_postgres
 from store.messaging import decisions
 from store.statements import statements
-from workers.cli.installers._view_check import examine_views
 from workers.settings import load_settings
 
 DECIDE = statements("postgres")["decisions.lock"].sql

@@ -10,6 +10,7 @@ from unittest.mock import AsyncMock
 import httpx2
 import pytest
 
+from frontends.http_api.app import HttpApi
 from messages.codec import Limits
 from messages.dispensation import DispensationFileSubmitted
 from messages.envelope import UNKNOWN_SENDER
@@ -21,7 +22,6 @@ from tests.helpers.pharmacy_files import dispensing, file
 from tests.unit.workers.processing import bench, enveloped, threads, ticket
 from workers.infrastructure import failure_log, logs
 from workers.relay.private_replies import PrivateAnswers
-from workers.web.http_api import HttpApi
 
 __all__ = ["bench", "threads"]  # fixtures
 

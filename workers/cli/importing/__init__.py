@@ -1,1 +1,0 @@
-"""The `pmp import` commands and their output. The logic is in ``workers.data_import``."""

@@ -1,1 +1,0 @@
-"""The console: pages for operators. They work without JavaScript and show no patient data."""
