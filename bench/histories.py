@@ -30,7 +30,7 @@ from tests.helpers.people import open_account
 from workers.client import Publisher
 from workers.factory import now, open_store, use_patient_secret
 from workers.history_client import HistoryClient
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 DOCTORS: Final = 400

@@ -32,7 +32,7 @@ from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, OPIOID, know_drugs
 from workers.factory import use_patient_secret
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 _FILE_RECORDS: Final = 5000
 _DAY: Final = f"{NOW - timedelta(days=1):%Y%m%d}"

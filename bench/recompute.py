@@ -21,7 +21,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.drug_files import load
 from workers.factory import now, open_store, use_patient_secret
 from workers.infrastructure.process import tune_interpreter
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 _FIRST_DAY, _LAST_DAY = "20181001", "20181007"

@@ -20,6 +20,7 @@ Those three components rest on these folders:
 
 * ``broker/`` declares and checks RabbitMQ's queues.
 * ``backlog/`` queues pharmacies' submissions in the database, where senders take turns, so that none holds up the others.
+* ``projection/`` derives treatments, due reviews and clinical alerts from the stored records.
 * ``recovery/`` keeps an optional journal of changes in RabbitMQ, from which a lost database is recovered.
 * ``startup/`` has the steps of ``bootstrap.py``, ``settings/`` reads the settings, and ``infrastructure/`` has logs and metrics.
 * ``monitoring/`` has the health checks, and ``operator_tools/`` the operators' actions.

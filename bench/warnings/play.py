@@ -22,7 +22,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from tests.helpers.people import open_account
 from workers.factory import open_store, use_patient_secret
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 _THRESHOLDS = {

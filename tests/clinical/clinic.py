@@ -25,7 +25,7 @@ from tests.helpers.idle import run_until_idle
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import NOW
 from tests.helpers.seeds import SerialNumbers
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 EACH, ML, GRAMS = "01", "02", "03"
 PRIVATE_PAY = "01"

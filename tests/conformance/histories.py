@@ -24,8 +24,8 @@ from store.contract import Store
 from store.reviews import treatments
 from tests.conformance.shared_keys import NAMES, ZIPS, StoreAndModel, key, open_both
 from tests.helpers.databases import Fault, FaultyStore, rows, sqlite_store
-from workers.scheduler import _projected_messages, _stale_patients
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection import _projected_messages, _stale_patients
+from workers.projection.projection import TreatmentsProjection
 
 _STEPS = 60
 _DAYS = 90

@@ -16,7 +16,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.people import open_account
 from tests.helpers.records import PROGRAMME, bring, know_drugs, record
 from tests.unit.handlers.bench import NOW, HandlerBench
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 NAMES, ZIPS = ("ROBIN", "KIM"), ("06103", "06511", "06902")
 FIRST = date(2026, 3, 2)

@@ -11,7 +11,7 @@ from tests.helpers.idle import run_until_idle, until_idle
 from tests.helpers.records import NOW, PROGRAMME, bring, record
 from tests.helpers.site import Counted
 from workers.factory import open_store
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 pytestmark = pytest.mark.concurrent

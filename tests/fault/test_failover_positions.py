@@ -23,9 +23,9 @@ from tests.helpers.site import site_on
 from tests.helpers.tcp_proxy import TcpProxy
 from workers import factory
 from workers.history_client import HistoryClient
+from workers.projection._projected_messages import MessageProjector
+from workers.projection.projection import TreatmentsProjection
 from workers.recovery.change_records import ChangeRecordWriter
-from workers.scheduler._projected_messages import MessageProjector
-from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 
 ROBIN = Criteria(last_name="Example", first_name="Robin", date_of_birth=date(1980, 1, 1))

@@ -54,7 +54,7 @@ from tests.helpers.repository import ROOT
 from tests.helpers.running import runs_well
 from tests.helpers.sessions import RECOVERY_CODES, factor_added, sign_in
 from tests.unit.handlers.bench import DOCUMENTS, HandlerBench, document_judged, document_received
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 CREATED = datetime(2026, 6, 15, 10, 0, tzinfo=UTC)
 PHARMACY = {"PHA01": "1234567893", "PHA02": "0700006", "PHA03": "AB1234563", "PHA04": "EXAMPLE PHARMACY"}

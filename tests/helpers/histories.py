@@ -18,7 +18,7 @@ from store.contract import Store
 from tests.helpers.production_path import handle_message
 from tests.helpers.records import NOW, PROGRAMME, bring, record
 from tests.helpers.seeds import SerialNumbers
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 _NUMBERS = SerialNumbers()
 OFFICE = replace(PROGRAMME, report_keys={"r1": bytes(32)})

@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 from store.contract import format_db_timestamp
 from tests.helpers.looking import connections_kept
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 _END_OF_TIME = datetime(9999, 1, 1, tzinfo=UTC)
 # This is one statement, because work could otherwise move to a table that was already read.

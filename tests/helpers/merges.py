@@ -10,7 +10,7 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE
 from tests.helpers.idle import run_until_idle
 from tests.helpers.seeds import SerialNumbers
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 BORN_ON = "1961-04-09"
 DECISION = {"administrator": "a@example.org", "reason": "The pharmacies were asked."}

@@ -7,7 +7,7 @@ from messages.history_report import Proposal
 from messages.patient import PatientMerged, PatientProposalsListed
 from tests.helpers.histories import SearchOffice
 from tests.helpers.idle import run_until_idle
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 ADMINISTRATOR = {"administrator": "a@example.org", "reason": "I asked the pharmacy."}
 

@@ -6,7 +6,7 @@ from datetime import UTC, date, datetime
 
 from tests.helpers import people
 from tests.helpers.records import PROGRAMME, bring, know_drugs, record
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 MAILING_AT = datetime(2026, 10, 15, 15, tzinfo=UTC)
 _NAMES = (

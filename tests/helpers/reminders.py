@@ -16,8 +16,8 @@ from tests.helpers.mail_server import MailServer
 from tests.helpers.people import example_renderer
 from tests.helpers.records import bring, record
 from tests.unit.handlers.bench import HandlerBench
+from workers.projection.projection import TreatmentsProjection
 from workers.relay.mail import MailSender
-from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 
 DAY = timedelta(days=1)

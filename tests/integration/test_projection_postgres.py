@@ -21,7 +21,7 @@ from store.patients import identities
 from tests.helpers.databases import rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.records import PROGRAMME, bring, brings, know_drugs, record
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 

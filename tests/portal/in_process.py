@@ -37,8 +37,8 @@ from workers.client import Publisher
 from workers.consumer.attempt import Attempt
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
+from workers.projection.projection import TreatmentsProjection
 from workers.relay.mail import MailSender
-from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 

@@ -14,7 +14,7 @@ from store.patients import proposals
 from tests.helpers.records import record
 from tests.portal.patients import BORN_ON, asking, fills
 from tests.portal.people import ADMIN, OFFICER
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long
 

@@ -20,7 +20,7 @@ from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.people import DELEGATE, PRESCRIBER, apply, link, open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, UNKNOWN, know_drugs, record
 from tests.unit.handlers.bench import PASSWORD, HandlerBench, example_programme
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 FILES = Path(__file__).parents[1] / "samples" / "asap"
 ADMINISTRATOR = "a@example.org"

@@ -5,7 +5,7 @@ import pytest
 from tests.helpers.databases import change, rows
 from tests.releases.stores.copies import restore, settings_of, upgraded
 from workers.factory import open_store
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 MISSED = "SELECT count(*) FROM missed_reviews WHERE patient_id IN ('{}', '{}')"
 """The number of missed reviews of two patients."""

@@ -37,10 +37,10 @@ from workers.consumer.processor import Processor
 from workers.consumer.sampler import QueueSampler
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import FailureTracker, WakeSignal, run_until_stopped
+from workers.projection.projection import TreatmentsProjection
 from workers.relay.mail import MailSender
 from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
-from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 from workers.startup.consumers import RECORDS_QUEUE

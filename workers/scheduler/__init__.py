@@ -1,4 +1,4 @@
-"""Run the scheduled jobs, the projection and the nightly integrity check.
+"""Run the scheduled jobs and the nightly integrity check.
 
 For example, the job that warns of expiring passwords is due at 6:00 AM. ``Scheduler.run_due`` finds that it has not run today.
 The job reads the accounts outside any write transaction, and its emails go into the outbox in steps of at most 200. The last step
@@ -12,16 +12,12 @@ Words with a special meaning:
 * A *run* is one execution of a job for a date or, for an interval job, for a *slot*, which is the start of its interval.
 * A ``Step`` is what one transaction of a run writes: outgoing messages, and *changes*, which are functions that write rows.
 * A job's ``notices`` is its function. In the log and the database, it is the number of emails and events.
-* The *projection* derives treatments, due reviews and clinical alerts from the records. Its *cursor* is the number (``seq``) of
-  the message up to which it has read, and a *stale* patient is one who is flagged to be computed again.
-* The *catch-up* is the projection's work on older data, whereas a *rebuild* deletes its copy of the records and starts over.
 
 Read the main modules in this order:
 
 1. ``scheduler.py`` decides which job is due, ``_waits.py`` whether it waits for a queue, and ``steps.py`` splits its work.
 2. ``_daily_runs.py`` writes the steps of a daily job, and ``isolation.py`` keeps one person's failing change from stopping the
    others.
-3. ``projection.py`` decides what the projection computes next. Its rules are in ``handlers.reviews``.
-4. ``nightly_integrity_check.py`` runs `pmp prove` every night.
-5. ``alert_emails.py`` runs the one job that relays run too.
+3. ``nightly_integrity_check.py`` runs `pmp prove` every night.
+4. ``alert_emails.py`` runs the one job that relays run too.
 """

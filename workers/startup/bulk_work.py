@@ -19,8 +19,8 @@ from workers.backlog.backlog_worker import BacklogWorker
 from workers.consumer.deferred import DeferredProcessor, select_bulk_kinds
 from workers.consumer.queue_consumer import Consumer, until_consuming
 from workers.infrastructure.clock_check import ClockCheck
+from workers.projection.projection import TreatmentsProjection
 from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
-from workers.scheduler.projection import TreatmentsProjection
 from workers.startup.consumers import BULK_QUEUES, RECORDS_QUEUE, ConsumerBuilder
 from workers.startup.process import THREADS, Process
 

@@ -38,7 +38,7 @@ from tests.helpers import people
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, Office
 from workers.factory import open_store, use_patient_secret
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 

@@ -23,7 +23,7 @@ from store.messaging import address_pauses, outbox
 from store.messaging.outbox import OutgoingMessage
 from store.operations import job_emails, sweep_runs
 from store.operations.job_emails import JobEmail
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 
 _PROJECTION_WAIT_SECONDS = 10

@@ -18,8 +18,8 @@ from store.engines import age
 from store.reviews import projection_progress
 from store.reviews import treatments as stored_treatments
 from workers.factory import build_programme, now, open_store
+from workers.projection.projection import TreatmentsProjection
 from workers.recovery.ownership import flag_new_database_if_host_in_use
-from workers.scheduler.projection import TreatmentsProjection
 from workers.startup.process import refuse_migration_before_recovery
 
 rebuild_app = App(name="rebuild", help="Recompute patient data from the dispensation records.", help_format="plaintext")

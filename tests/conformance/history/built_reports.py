@@ -11,7 +11,7 @@ from messages.history import Criteria, Period
 from messages.history_report import Audience, HistoryReport
 from store.contract import Store
 from tests.helpers.records import NOW, PROGRAMME, record
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 ROBIN = patient_key(Person("EXAMPLE", "ROBIN", "1980-01-01", "F", ""))
 

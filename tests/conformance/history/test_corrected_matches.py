@@ -8,7 +8,7 @@ from store.patients import proposals
 from tests.helpers.databases import rows
 from tests.helpers.patient_matches import proposals as list_proposals
 from tests.helpers.records import bring, record
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 NORA = {"first_name": "NORA", "last_name": "FENNELLY", "date_of_birth": "1961-04-09"}
 MISTYPED = NORA | {"last_name": "FENELLY"}

@@ -23,7 +23,7 @@ from tests.helpers.pharmacy_files import dispensing, file
 from workers.consumer.deferred import DeferredProcessor, select_bulk_kinds
 from workers.consumer.processor import Processor
 from workers.operator_tools.rehearsal import rehearse
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 BODY = file("T1", dispensing())
 FILE = DispensationFileSubmitted(body=BODY)

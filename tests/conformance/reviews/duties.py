@@ -9,7 +9,7 @@ from tests.helpers.histories import SearchOffice
 from tests.helpers.idle import run_until_idle
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, NOW, bring, know_drugs, record
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 DAY = timedelta(days=1)
 START = NOW - 100 * DAY

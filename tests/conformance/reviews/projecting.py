@@ -13,7 +13,7 @@ from store.contract import Store, Transaction
 from store.reviews import projection_progress
 from tests.helpers.databases import FaultyStore, T, rows
 from tests.helpers.records import NOW, PROGRAMME
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 ROBIN = patient_key(Person("EXAMPLE", "ROBIN", "1980-01-01", "F", "06103"))
 KIM = patient_key(Person("EXAMPLE", "KIM", "1980-01-01", "F", "06103"))

@@ -15,9 +15,9 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import BORN_ON, LICENSE, repeat_migration, settle
 from tests.helpers.records import NOW, PROGRAMME, bring, know_drugs, record
-from workers.scheduler import _stale_patients
-from workers.scheduler import projection as module
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection import _stale_patients
+from workers.projection import projection as module
+from workers.projection.projection import TreatmentsProjection
 
 PATIENTS = 12
 NOTHING = Remaining(patients=0, is_listing_patients=False, messages=0)

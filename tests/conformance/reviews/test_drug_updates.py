@@ -11,8 +11,8 @@ from tests.conformance.reviews.projecting import project
 from tests.helpers.databases import change, rows
 from tests.helpers.drug_files import CSV, MENTHOL, PRODUCTS, correction, load, oxycodone, powder, take_back
 from tests.helpers.records import NOW, PROGRAMME, bring, record
-from workers.scheduler import _stale_patients
-from workers.scheduler import projection as module
+from workers.projection import _stale_patients
+from workers.projection import projection as module
 
 LISTED, OTHER_PACKAGE, CORRECTED, UNKNOWN, STRIPS = (
     "99911000101",

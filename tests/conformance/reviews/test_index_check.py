@@ -11,9 +11,9 @@ from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, bring, envelope, handle, know_drugs, receive, record
-from workers.scheduler import _projected_messages
-from workers.scheduler._projection_store import ProjectionStore
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection import _projected_messages
+from workers.projection._projection_store import ProjectionStore
+from workers.projection.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long
 

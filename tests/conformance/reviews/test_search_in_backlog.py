@@ -14,7 +14,7 @@ from store.reviews.spans import Position, Span
 from tests.conformance.reviews.projecting import KIM, ROBIN, Sleeper, expected, project, projection, treatments_of
 from tests.helpers.databases import Fault, FaultyStore, change, rows
 from tests.helpers.records import NOW, bring, know_drugs, record
-from workers.scheduler import _projected_messages
+from workers.projection import _projected_messages
 
 
 async def test_records_may_change_between_two_pages(store: Store, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -13,7 +13,7 @@ from tests.helpers.histories import OFFICE, SearchOffice
 from tests.helpers.missed_reviews import count_missed_reviews
 from tests.helpers.people import DELEGATE, link, open_account
 from tests.helpers.records import NOW, know_drugs
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long
 

@@ -37,8 +37,8 @@ from tests.helpers.records import (
     receive,
     record,
 )
-from workers.scheduler import _projected_messages, _stale_patients
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection import _projected_messages, _stale_patients
+from workers.projection.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.concurrent
 

@@ -23,9 +23,9 @@ from tests.helpers import records
 from tests.helpers.databases import Fault, FaultyStore, ProcessEnded, change
 from tests.helpers.fill_imports import FIRST, LAST, LATER, Operator
 from tests.portal.in_process import DirectPublisher, portal_in
-from workers.scheduler import _stale_patients
-from workers.scheduler import projection as scheduling
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection import _stale_patients
+from workers.projection import projection as scheduling
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 pytestmark = pytest.mark.long

@@ -32,11 +32,11 @@ from workers.consumer.attempt import Attempt
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.process import Watchdog
 from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
+from workers.projection.projection import TreatmentsProjection
 from workers.recovery.journal_publisher import JournalPublisher
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
 from workers.scheduler import scheduler as scheduler_module
-from workers.scheduler.projection import TreatmentsProjection
 from workers.settings import load_settings
 from workers.startup.consumers import ConsumerBuilder
 from workers.startup.login_check import LoginCheck

@@ -24,10 +24,10 @@ from workers.broker.topology import FILES
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
+from workers.projection.projection import TreatmentsProjection
 from workers.recovery.change_records import ChangeRecordWriter, JournaledStore
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
-from workers.scheduler.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 

@@ -41,7 +41,7 @@ from workers import factory
 from workers.consumer.deferred import DeferredProcessor
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import Settings, load_settings
 
 HERE = Path(__file__).parent

@@ -46,7 +46,7 @@ from workers import factory
 from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 from workers.relay.mail import MailSender
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.scheduler.scheduler import Scheduler
 
 HERE = Path(__file__).parent

@@ -34,7 +34,7 @@ from tests.simulation.story.cast import Person
 from tests.simulation.story.desk import STAFF
 from tests.simulation.story.script import FIRST_DAY, Script, moment
 from workers import factory
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import Settings
 
 FOLDER = Path(".local/demo")

@@ -43,7 +43,7 @@ from tests.simulation.year.papers import (
 from tests.simulation.year.story import DAYS, SentMessage, Story
 from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 TABLES = {
     "patient_records": "dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill",

@@ -19,7 +19,7 @@ from store.reviews.treatments import Treatment
 from tests.helpers.pharmacy_files import dispensing, faults, file, hand_in, load_drugs, register
 from tests.unit.handlers.bench import HandlerBench, example_programme
 from workers.factory import open_store
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 from workers.settings import load_settings
 
 pytestmark = pytest.mark.concurrent

@@ -22,7 +22,7 @@ from tests.helpers.people import OFFICER, RESIDENT, open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
 from tests.unit.handlers.bench import NOW, HandlerBench
 from tests.unit.handlers.conftest import OpenBench
-from workers.scheduler.projection import TreatmentsProjection
+from workers.projection.projection import TreatmentsProjection
 
 FIRST = date(2026, 3, 1)
 DEA, NPI = "AS1234563", "1234567893"

@@ -25,7 +25,7 @@ from store.reviews.projection_progress import Progress
 from store.reviews.reviews import Review
 from store.reviews.spans import Position
 from store.reviews.treatments import PatientRecord
-from workers.scheduler._projection_store import ProjectionStore
+from workers.projection._projection_store import ProjectionStore
 
 _PAGE_RECORDS = 2000  # Rows that are read or deleted at once.
 _BACKLOG_MAX = 70_000  # Records and reviews that are sorted together. This limits memory.

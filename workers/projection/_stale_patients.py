@@ -19,7 +19,7 @@ from store.patients import merge_checks
 from store.reviews import catch_up, imported_history, projection_progress, treatments
 from store.reviews.projection_progress import Progress
 from store.reviews.treatments import RecountMark
-from workers.scheduler._projection_store import ProjectionStore
+from workers.projection._projection_store import ProjectionStore
 
 _PATIENTS_RECOMPUTED_AT_ONCE = 200
 _MISSED_REVIEWS_AT_ONCE = 2000

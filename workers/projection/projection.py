@@ -31,10 +31,10 @@ from store.contract import Conflict, Store, Transaction
 from store.patients import rekeying
 from store.reviews import catch_up, imported_history, projection_progress, treatments
 from store.reviews.projection_progress import Horizon, Progress
-from workers.scheduler._duplicate_search import DuplicateSearch
-from workers.scheduler._projected_messages import MessageProjector
-from workers.scheduler._projection_store import ProjectionStore
-from workers.scheduler._stale_patients import StalePatients, has_import_batches
+from workers.projection._duplicate_search import DuplicateSearch
+from workers.projection._projected_messages import MessageProjector
+from workers.projection._projection_store import ProjectionStore
+from workers.projection._stale_patients import StalePatients, has_import_batches
 
 _IMPORT_BATCHES_AT_ONCE = 20
 """A new fill may have to wait for one step of an import, so each takes a few tenths of a second."""
