@@ -28,7 +28,7 @@ The rest builds on those, or serves them:
 
 * ``history/`` builds the report of a patient's prescriptions, for which ``patients/`` finds the patient and ``drugs/`` the doses.
 * ``lists/`` has what portals read page by page, and ``measures/`` has the quarterly statistics.
-* ``switching/`` imports the data of a state's previous system.
+* ``data_import/`` imports the data of a state's previous system.
 * ``operations/`` has operator alerts, bounces and the administrators' daily email, to which ``digest/`` lets each feature add.
 * ``rights/`` checks permissions, and ``secrets/`` decrypts the passwords and tokens in messages.
 * ``replays/`` keeps a message that is processed late, such as a retry or a replayed dead letter, from undoing a newer one.

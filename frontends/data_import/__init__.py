@@ -1,6 +1,6 @@
 """Read the files of `pmp import` as a stream, check them, and send their rows to the workers in batches (rules 21, 130).
 
-``handlers.switching`` stores the rows.
+``handlers.data_import`` stores the rows.
 
 For example, an operator runs `pmp import fills` on a vendor's spreadsheet, with --extracted-at and --complete-for. A sample shows
 no wrongly mapped column, so the rows are converted to ASAP text and sent one batch at a time. Three invalid rows are written to a

@@ -15,8 +15,8 @@ from typing import Any, Final
 
 from frontends.data_import.batches import ReadBatch, SourceRow
 from frontends.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
+from handlers.data_import.fills import check_fill_batch
 from handlers.program.policy import Policy
-from handlers.switching.fills import check_fill_batch
 from messages.asap.fields import ANIMAL, resolve_species
 from messages.asap.severities import CHECKS, CheckRules
 from messages.asap.validation_errors import ErrorCollector, Fault, Finding, Subject

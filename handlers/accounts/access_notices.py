@@ -25,7 +25,7 @@ from store.accounts import access_emails, credentials
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential
 from store.accounts.suspensions import Cause
-from store.switching.invitations import Invitee
+from store.data_import.invitations import Invitee
 
 STILL_SUSPENDED: Final = "still suspended"
 """This is part of the deduplication key of an email that says that one cause has ended and another remains."""

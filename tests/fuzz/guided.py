@@ -17,7 +17,7 @@ import atheris
 
 _READERS = [
     "messages.asap", "messages.files", "messages.fill_columns", "messages.sheets", "handlers.dispensing.checks.parsing",
-    "handlers.switching", "frontends.cli.importing", "notifier.delivery_reports", "notifier.mailboxes",
+    "handlers.data_import", "frontends.cli.importing", "notifier.delivery_reports", "notifier.mailboxes",
 ]  # fmt: skip
 
 with atheris.instrument_imports(include=_READERS):

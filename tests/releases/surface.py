@@ -25,12 +25,12 @@ from frontends.http_api.app import HttpApi
 from frontends.http_api.fhir_routes import mount_fhir_routes
 from frontends.http_api.specifications import openapi
 from frontends.portal.app import portal_app
+from handlers.data_import.exports import TABLES
 from handlers.digest import sections_by_key
 from handlers.measures.study_rows import StudyRow
 from handlers.operations.alert_help import HELP
 from handlers.program.policy import Policy
 from handlers.sweeps import sweeps
-from handlers.switching.exports import TABLES
 from messages.codec import Limits
 from messages.errors import Permanent
 from messages.events import events

@@ -32,9 +32,9 @@ from frontends.data_import.license_list import LicenseListRun, mark_continued
 from frontends.data_import.missing_fills import MISSING_PERCENT_MAX
 from frontends.data_import.sending import send_import_message
 from frontends.data_import.snapshot import Snapshot, parse_period
+from handlers.data_import.accounts import find_account_errors, list_account_warnings
 from handlers.program.dates import format_count
 from handlers.program.roles import load_roles
-from handlers.switching.accounts import find_account_errors, list_account_warnings
 from messages.errors import FieldFault
 from messages.import_ import INVITATIONS_MAX, SEQ_MAX, ImportInvitations, PlannedInvitations
 from messages.sheets import tables

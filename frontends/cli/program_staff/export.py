@@ -25,17 +25,17 @@ from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.cli.program_staff.study import plan_study, print_study_summary, write_study
 from frontends.command_support.files import check_writable, open_for_writing, raise_os_errors_as_malformed
 from frontends.command_support.terminal import print_notice
+from handlers.data_import.exports import TABLES, Lines, Table
 from handlers.measures.study import Study
 from handlers.program.dates import format_count
 from handlers.program.policy import Policy
 from handlers.program.roles import load_roles
 from handlers.registration.document_files import load_file
-from handlers.switching.exports import TABLES, Lines, Table
 from messages.errors import Invalid
 from messages.files.syncing import write_atomically
 from store.contract import Row, Store, Transaction
+from store.data_import.exports import Query
 from store.registration import document_files
-from store.switching.exports import Query
 
 What = Literal[
     "dispensers", "licenses", "accounts", "delegates", "fills", "reviews", "merges", "lookups", "study", "documents"

@@ -6,8 +6,8 @@ from datetime import date
 import pytest
 
 from handlers.accounts.numbers import add_dea_number
+from handlers.data_import.exports import TABLES
 from handlers.outcomes import Refuse
-from handlers.switching.exports import TABLES
 from messages.account import AccountChangeDecided, AccountCorrected, AccountDeactivated, AccountReinstated
 from messages.credential import CredentialChanged
 from messages.history import HistoryActivityRequested

@@ -7,9 +7,9 @@ import pytest
 
 from handlers.accounts import rosters
 from handlers.context import Context
+from handlers.data_import import invitations
 from handlers.program.schedule import JOBS, PER_PERSON_JOBS
 from handlers.sweeps import ReadingContext, sweeps
-from handlers.switching import invitations
 from store.operations import failures
 from tests.helpers.databases import rows
 from tests.helpers.work_for_sweeps import NOW, PROGRAMME, TODAY, fill

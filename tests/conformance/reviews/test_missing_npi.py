@@ -5,9 +5,9 @@ from datetime import timedelta
 
 import pytest
 
+from handlers.data_import.accounts import list_account_warnings
 from handlers.program.roles import Roles, standard_roles
 from handlers.rights.review_duty import has_review_duty
-from handlers.switching.accounts import list_account_warnings
 from messages.account import AccountDeaNumberRequested
 from messages.import_ import ImportedAccount
 from tests.conformance.accounts.change_requests import BY, ask, correct, office

@@ -13,7 +13,7 @@ from frontends.cli.app import WrongUse
 from frontends.cli.program_staff import export as command
 from frontends.data_import.batches import SheetReader
 from frontends.data_import.fills import FillReader
-from handlers.switching.exports import TABLES
+from handlers.data_import.exports import TABLES
 from messages.account import AccountProfileChanged
 from messages.errors import Invalid, StoreAway
 from messages.patient import PatientMerged

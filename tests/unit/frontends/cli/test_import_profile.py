@@ -17,8 +17,8 @@ from frontends.data_import import batches, fill_statistics
 from frontends.data_import.batches import SheetReader
 from frontends.data_import.fills import FillReader
 from frontends.data_import.job import ImportJob
+from handlers.data_import.fills import read_fills
 from handlers.program.policy import Policy
-from handlers.switching.fills import read_fills
 from messages.errors import FieldFault, Malformed
 from messages.history import Animal, Period
 from messages.import_ import ImportedRows, RefusedRow

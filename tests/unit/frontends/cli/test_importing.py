@@ -105,7 +105,7 @@ async def test_the_manuals_mapping_loads_connecticuts_list_and_only_a_dated_one_
 
 
 async def test_a_list_that_suspends_too_many_waits_for_a_later_list_or_a_confirmation(state, monkeypatch):
-    monkeypatch.setattr("handlers.switching.licenses._RELEASED_MAX", 5)
+    monkeypatch.setattr("handlers.data_import.licenses._RELEASED_MAX", 5)
     names = [f"D{number}" for number in range(12)]
     await state.imports("accounts", [account(name) for name in names])
 

@@ -5,9 +5,9 @@ from datetime import UTC, datetime
 
 import pytest
 
+from handlers.data_import.fills import read_fills
 from handlers.dispensing.checks.parsing import read_file
 from handlers.program.policy import Policy
-from handlers.switching.fills import read_fills
 from messages.import_ import ImportFills
 from messages.record_layout import VERSION
 from tests.helpers.asap_files import file_of, record, segments

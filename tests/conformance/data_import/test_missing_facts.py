@@ -6,14 +6,14 @@ from pathlib import Path
 import pytest
 
 from frontends.command_support.errors import WrongUse
+from handlers.data_import.exports import TABLES
 from handlers.history.contents.cautions import check_cutover
 from handlers.program.policy import Policy
-from handlers.switching.exports import TABLES
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.history import Period
 from messages.message import GROUPS
+from store.data_import import exports
 from store.dispensing.number_holders import find_treatment_numbers
-from store.switching import exports
 from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, NPI, OTHER, by_npi, many, row
 from tests.helpers.vendor import rows_in, spreadsheet
 from tests.portal.in_process import DirectPublisher, portal_in

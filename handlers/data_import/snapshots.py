@@ -6,7 +6,7 @@ from handlers.context import HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import ReplyPolicy, handles
 from messages.import_ import FinishedFills, ImportComparison, ImportFillsFinished, ImportWithdrawal
-from store.switching import snapshots
+from store.data_import import snapshots
 
 
 @handles(ImportComparison, reply=ReplyPolicy.read_only())

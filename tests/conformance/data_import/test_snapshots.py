@@ -12,7 +12,7 @@ import pytest
 from frontends.cli.app import WrongUse
 from frontends.cli.importing import commands
 from frontends.cli.importing.run import Options
-from handlers.switching import fills as fill_handlers
+from handlers.data_import import fills as fill_handlers
 from messages.dispensation import DispensationFileSubmitted, DispensationRecordSubmitted
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.errors import BrokerAway

@@ -9,8 +9,8 @@ import pytest
 
 from frontends.data_import.batches import SheetReader
 from frontends.data_import.license_list import LicenseListRun
+from handlers.data_import.exports import TABLES
 from handlers.program.roles import load_roles
-from handlers.switching.exports import TABLES
 from messages.credential import CredentialChanged, CredentialRosterReceived, CspHolder
 from messages.import_ import ImportInvitations, ImportLicenses, ImportLicensesFinished
 from messages.sheets.column_map import ColumnMap

@@ -10,7 +10,7 @@ from frontends.cli.importing import commands, run
 from frontends.data_import import fills as fill_reader
 from frontends.data_import import snapshot
 from messages.message import GROUPS
-from store.switching import snapshots
+from store.data_import import snapshots
 from tests.helpers import records
 from tests.helpers.fill_imports import Operator
 from tests.portal.in_process import portal_in

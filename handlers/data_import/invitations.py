@@ -11,13 +11,13 @@ from collections.abc import Sequence
 from handlers.accounts.access_notices import notify_invited
 from handlers.accounts.validity import assess_validity
 from handlers.context import Context, HandlerContext
+from handlers.data_import.accounts import apply_silently
 from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
-from handlers.switching.accounts import apply_silently
 from messages.import_ import INVITATIONS_MAX, ImportInvitations, PlannedInvitations
 from store.accounts import credentials
-from store.switching import invitations
-from store.switching.invitations import Invitee
+from store.data_import import invitations
+from store.data_import.invitations import Invitee
 
 _SENT_A_STEP = 500
 """The most invitations in one transaction if the operator works in steps, so that other writers do not wait long."""

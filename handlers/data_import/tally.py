@@ -16,7 +16,7 @@ from handlers.registry import handles
 from messages.errors import FieldFault
 from messages.import_ import FillsContained, ImportedRows, ImportStarted, RefusedRow, StartedImport
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
-from store.switching import imports
+from store.data_import import imports
 
 Warnings = AsyncIterator[tuple[int, FieldFault]]
 """Each warning with the position of its row in the batch."""

@@ -6,8 +6,8 @@ from collections.abc import AsyncIterator
 
 from handlers.accounts.license_scopes import describe_person
 from handlers.context import Context
+from handlers.data_import.tally import RowRefused
 from handlers.rights.users import is_banned
-from handlers.switching.tally import RowRefused
 from messages.errors import FieldFault
 from messages.import_ import ImportedAccount
 from messages.values.sentences import format_full_name
@@ -15,8 +15,8 @@ from store.accounts import accounts
 from store.accounts.addresses import KnownAccount
 from store.accounts.numbers import PersonDetails
 from store.contract import Transaction
+from store.data_import import imports
 from store.registration import registrations
-from store.switching import imports
 
 
 async def check_not_barred(context: Context, row: ImportedAccount) -> None:

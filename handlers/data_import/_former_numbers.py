@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Container, Mapping, Sequence
 from typing import Final, NamedTuple
 
-from handlers.switching.key_conflicts import FillRow
+from handlers.data_import.key_conflicts import FillRow
 from messages.import_ import RefusedRow
 from messages.record_layout import JSON_NAMES
 from store.contract import Transaction

@@ -18,11 +18,11 @@ from handlers.accounts.precedence import Report, store_reports
 from handlers.accounts.suspensions import CREDENTIAL_CAUSES, update_credential_suspensions
 from handlers.accounts.validity import build_listed_status
 from handlers.context import AnyContext, HandlerContext
+from handlers.data_import._license_warnings import describe_effect, describe_rejection
+from handlers.data_import.accounts import apply_silently
+from handlers.data_import.tally import Tally
 from handlers.outcomes import Done, Outcome
 from handlers.registry import handles
-from handlers.switching._license_warnings import describe_effect, describe_rejection
-from handlers.switching.accounts import apply_silently
-from handlers.switching.tally import Tally
 from messages.import_ import FinishedLicenses, ImportedLicense, ImportLicenses, ImportLicensesFinished
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
 from store.accounts import license_holds, license_lists, suspensions

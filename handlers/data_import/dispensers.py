@@ -8,6 +8,9 @@ from datetime import date, timedelta
 from typing import Any, Final
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.data_import.dispenser_updates import plan_update, read_entry_values
+from handlers.data_import.exemptions import check_exemption, store_exemption
+from handlers.data_import.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from handlers.dispensing.days.gaps import restore_gaps, restore_gaps_of_former_veterinarian, update_gaps
 from handlers.dispensing.registry.contact_changes import track_contacts
 from handlers.dispensing.registry.entry_numbers import list_numbers
@@ -20,15 +23,12 @@ from handlers.dispensing.registry.treatment_programs import (
 )
 from handlers.outcomes import Outcome
 from handlers.registry import handles
-from handlers.switching.dispenser_updates import plan_update, read_entry_values
-from handlers.switching.exemptions import check_exemption, store_exemption
-from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportDispensers, ImportedDispenser
+from store.data_import import imports
 from store.dispensing import dispensers, edited_values, publishers, treatment_statuses
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM
-from store.switching import imports
 
 _OTHER_DEA: Final = (
     "does not match the registered dispenser with the same NPI or NCPDP number. If that dispenser was sold, enter its new DEA "

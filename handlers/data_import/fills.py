@@ -17,6 +17,10 @@ from operator import attrgetter
 from typing import NamedTuple
 
 from handlers.context import HandlerContext, PrepareContext
+from handlers.data_import._fill_rows import RowReader
+from handlers.data_import._former_numbers import keep_former_numbers
+from handlers.data_import.key_conflicts import FillRow, KeyConflicts
+from handlers.data_import.tally import Tally
 from handlers.dispensing.checks.parsing import Run, collect_patients, collect_runs
 from handlers.dispensing.checks.register_checks import (
     EXEMPT,
@@ -29,24 +33,20 @@ from handlers.dispensing.registry.treatment_programs import protect_records
 from handlers.outcomes import Outcome
 from handlers.program.policy import Policy
 from handlers.registry import handles
-from handlers.switching._fill_rows import RowReader
-from handlers.switching._former_numbers import keep_former_numbers
-from handlers.switching.key_conflicts import FillRow, KeyConflicts
-from handlers.switching.tally import Tally
 from messages.asap.severities import CheckRules
 from messages.asap.validation_errors import ErrorCollector
 from messages.asap.values import Pharmacy, Record
 from messages.import_ import FillsContained, ImportFills, RefusedRow, joined_periods
 from messages.values.identifiers import is_digits
 from store.contract import format_db_timestamp, parse_timestamp
+from store.data_import import archived_batches, snapshots
+from store.data_import.archived_batches import ArchivedBatch
 from store.dispensing import dispensations, other_numbers, pharmacy_numbers, registrants, unprojected_patients
 from store.dispensing.dispensations import Content, copy_with_flags
 from store.dispensing.extracts import IMPORTED, backdate_extract_time, restore_real_time
 from store.dispensing.pharmacy_numbers import PharmacyMatch
 from store.dispensing.registrants import Registrant, read_registrant
 from store.fill_rows import FillKey
-from store.switching import archived_batches, snapshots
-from store.switching.archived_batches import ArchivedBatch
 
 
 @dataclass(frozen=True, slots=True)

@@ -6,15 +6,15 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.data_import.accounts import UNKNOWN_ACCOUNT
+from handlers.data_import.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from handlers.outcomes import Done, Outcome
 from handlers.program.roles import Role
 from handlers.registry import handles
-from handlers.switching.accounts import UNKNOWN_ACCOUNT
-from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ROWS_MAX, ImportDelegates, ImportedLink, ImportedRows
 from store.accounts import accounts
-from store.switching import imports
+from store.data_import import imports
 
 _LINK_STATES: Final = {"asked": "is pending", "refused": "was declined", "ended": "was removed"}
 """How a warning describes a link that exists already, but is not approved."""

@@ -16,9 +16,9 @@ from types import MappingProxyType
 from typing import Any, Final
 
 from handlers.accounts.validity import ACTIVE_STATUSES
+from handlers.data_import.patient_names import load_patient_details
 from handlers.dispensing.checks.fill_cells import build_cells
 from handlers.program.policy import Policy
-from handlers.switching.patient_names import load_patient_details
 from messages import fill_columns
 from messages.dispenser import WEEKDAYS
 from messages.files.formulas import escape_formula
@@ -30,13 +30,13 @@ from messages.sheets.sheet import Sheet
 from messages.values.typed import normalize_identifier
 from store.accounts.credentials import UNDATED
 from store.contract import Row, Transaction, parse_timestamp
+from store.data_import import exports
+from store.data_import.exports import Query
 from store.dispensing import dispensers, number_holders, pharmacy_numbers, registrants
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM
 from store.history import query_origins
 from store.reviews import additional_dea_numbers
-from store.switching import exports
-from store.switching.exports import Query
 
 Lines = Sequence[Sequence[str] | None]
 """The cells of some rows. None stands for a row that cannot be written, because no fill names its patient."""

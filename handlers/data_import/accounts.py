@@ -15,6 +15,9 @@ from handlers.accounts.numbers import add_dea_number
 from handlers.accounts.suspensions import record_account_change, update_credential_suspensions
 from handlers.accounts.validity import assess_validity
 from handlers.context import AnyContext, Context, HandlerContext
+from handlers.data_import.account_differences import iter_differences
+from handlers.data_import.second_accounts import check_not_barred, find_duplicate_warnings
+from handlers.data_import.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from handlers.outcomes import Outcome, Refuse
 from handlers.program.roles import Role, Roles
 from handlers.registration.form import (
@@ -24,9 +27,6 @@ from handlers.registration.form import (
     validate_form,
 )
 from handlers.registry import handles
-from handlers.switching.account_differences import iter_differences
-from handlers.switching.second_accounts import check_not_barred, find_duplicate_warnings
-from handlers.switching.tally import AcceptedRow, RowRefused, Warnings, store_row_by_row
 from messages.errors import FieldFault
 from messages.import_ import ImportAccounts, ImportedAccount
 from messages.message import normalize_address
@@ -37,10 +37,10 @@ from messages.values.typed import normalize_identifier
 from store.accounts import accounts, credentials, numbers, prescriber_numbers, suspensions
 from store.accounts.accounts import OPEN_STATES
 from store.accounts.credentials import HeldCredential
+from store.data_import import imports
+from store.data_import.imports import IMPORT
 from store.registration import agencies, registrations
 from store.registration.registrations import Registration
-from store.switching import imports
-from store.switching.imports import IMPORT
 
 UNKNOWN_ACCOUNT = "does not match any account. Import the accounts first"
 _ESSENTIAL_FIELD_GROUPS: Final = (

@@ -9,10 +9,10 @@ from collections.abc import AsyncIterator, Iterable
 from functools import partial
 
 from handlers.context import Context
+from handlers.data_import.invitations import load_todays_invitees, send_invitation
 from handlers.program.schedule import DAILY_TIMES
 from handlers.sweeps import change, daily
-from handlers.switching.invitations import load_todays_invitees, send_invitation
-from store.switching.invitations import page_queue, remove_if_needless
+from store.data_import.invitations import page_queue, remove_if_needless
 
 
 # The staff has requested these emails, so they are sent even before the program's first day of operation.

@@ -14,7 +14,7 @@ from tests.helpers.people import open_account
     [([None], [(3, 1)]), (["line_up", "send", "send", "send"], [(0, 4), (2, 2), (1, 1), (0, 1)])],
 )
 async def test_three_of_four_users_are_invited_today(store, monkeypatch, steps, answers):
-    monkeypatch.setattr("handlers.switching.invitations._SENT_A_STEP", 2)
+    monkeypatch.setattr("handlers.data_import.invitations._SENT_A_STEP", 2)
     for name in "ABCD":
         await open_account(store, name, "Admin")
     await change(store, f"UPDATE accounts SET password_hash = '', password_expires_on = '{NO_PASSWORD_ON}'")

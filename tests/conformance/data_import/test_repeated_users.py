@@ -9,9 +9,9 @@ from frontends.cli.importing.run import Options
 from messages.account import AccountRevoked
 from messages.credential import CredentialChanged
 from messages.delegate import DelegateLinked, DelegateUnlinked
+from store.data_import.exports import load_suspension
+from store.data_import.imports import IMPORT
 from store.statements import migrations, split_script
-from store.switching.exports import load_suspension
-from store.switching.imports import IMPORT
 from tests.helpers.databases import change
 from tests.helpers.people import own_numbers
 from tests.helpers.vendor import DELEGATE, account, rows_in

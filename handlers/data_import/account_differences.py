@@ -14,7 +14,7 @@ from messages.import_ import ImportedAccount
 from messages.values.identifiers import DEA_LENGTH
 from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
-from store.switching import imports
+from store.data_import import imports
 
 _ADVICE: Final = "An import does not change existing accounts, so check in the portal which is right"
 _CREDENTIAL_COLUMNS: Final[dict[credentials.Kind, str]] = {

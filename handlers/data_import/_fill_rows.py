@@ -12,7 +12,7 @@ from functools import partial
 from types import MappingProxyType
 from typing import Final
 
-from handlers.switching.tally import RowRefused
+from handlers.data_import.tally import RowRefused
 from messages.asap.blocks import read_pharmacy
 from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.frame import Frame

@@ -9,16 +9,16 @@ from datetime import date, timedelta
 from typing import Final
 
 from handlers.context import AnyContext
+from handlers.data_import.tally import AcceptedRow, RowRefused
 from handlers.dispensing.days.gaps import restore_gaps
 from handlers.dispensing.registry.dispensers import find_contradicting_fill
 from handlers.dispensing.registry.treatment_programs import protect_exempt_dispenser
 from handlers.program.dates import format_long_date
-from handlers.switching.tally import AcceptedRow, RowRefused
 from messages.errors import FieldFault
 from messages.import_ import ImportedDispenser
+from store.data_import import imports
+from store.data_import.imports import StoredExemption
 from store.dispensing.dispensers import Dispenser
-from store.switching import imports
-from store.switching.imports import StoredExemption
 
 _EDITED: Final = (
     "was not applied, because this exemption's end may have been set in this system. Change it in the portal"

@@ -14,10 +14,10 @@ from messages.asap.fields import ANIMAL
 from messages.asap.values import Status
 from messages.import_ import BatchRange, RefusedRow
 from store.contract import Transaction
+from store.data_import import imports
+from store.data_import.imports import FillVersion
 from store.dispensing.dispensations import Content
 from store.dispensing.order import MessageStamp
-from store.switching import imports
-from store.switching.imports import FillVersion
 
 _COLUMN: Final = "prescription_number"
 _SAME_KEY: Final = "An earlier row has the same pharmacy, prescription number, date filled, fill number and quantity"

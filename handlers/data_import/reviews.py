@@ -8,6 +8,8 @@ from __future__ import annotations
 from collections.abc import Container, Mapping, Sequence
 
 from handlers.context import AnyContext, HandlerContext
+from handlers.data_import.accounts import UNKNOWN_ACCOUNT
+from handlers.data_import.tally import RowRefused, store_row_by_row
 from handlers.outcomes import Outcome
 from handlers.patients.keys import Person, hash_id_suffix, patient_key
 from handlers.patients.lookup import build_person
@@ -15,13 +17,11 @@ from handlers.program.roles import Role
 from handlers.registry import handles
 from handlers.reviews.coverage import find_other_keys
 from handlers.reviews.similar_names import build_searched_names
-from handlers.switching.accounts import UNKNOWN_ACCOUNT
-from handlers.switching.tally import RowRefused, store_row_by_row
 from messages.import_ import ImportedReview, ImportReviews
 from store.contract import format_db_timestamp
+from store.data_import import imported_reviews
+from store.data_import.imported_reviews import Reviewer, ReviewKey
 from store.patients import similar_names
-from store.switching import imported_reviews
-from store.switching.imported_reviews import Reviewer, ReviewKey
 
 
 @handles(ImportReviews, bulk=True)
