@@ -31,7 +31,7 @@ The rest builds on those, or serves them:
 * ``data_import/`` imports the data of a state's previous system.
 * ``operations/`` has operator alerts, bounces and the administrators' daily email, to which ``digest/`` lets each feature add.
 * ``rights/`` checks permissions, and ``secrets/`` decrypts the passwords and tokens in messages.
-* ``replays/`` keeps a message that is processed late, such as a retry or a replayed dead letter, from undoing a newer one.
+* ``ordering/`` keeps a message that is processed late, such as a retry or a replayed dead letter, from undoing a newer one.
 * ``program/`` has a state's settings, ``context.programme``. Its deadlines and thresholds are also known as ``context.policy``.
 
 In all folders, "rule 82" cites docs/rules.md, and "check R21" cites the checks of pharmacies' data in docs/reference/errors.md.

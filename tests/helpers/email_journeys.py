@@ -8,10 +8,10 @@ from datetime import UTC, date, datetime, timedelta
 
 from handlers.context import Context
 from handlers.dispensing.feedback.delayed_files import notify_of_delay
+from handlers.ordering.discard_emails import email_administrators
 from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
-from handlers.replays.discard_emails import email_administrators
 from messages.account import (
     AccountChangeDecided,
     AccountCorrected,

@@ -2,9 +2,9 @@
 
 import pytest
 
+from handlers.ordering.declarations import decides, declared
+from handlers.ordering.exempt import EXEMPT_KINDS
 from handlers.registry import handlers
-from handlers.replays.declarations import decides, declared
-from handlers.replays.exempt import EXEMPT_KINDS
 from messages.errors import Misconfigured
 from messages.ticket import TicketResolved
 
@@ -12,7 +12,7 @@ from messages.ticket import TicketResolved
 def test_every_message_type_declares_its_decisions_or_has_one_reason_not_to():
     kinds = sorted(handlers())
     exempt = [kind for group in EXEMPT_KINDS.values() for kind in group]
-    advice = "Write a function with @decides in handlers/replays/, or list the type in handlers/replays/exempt.py."
+    advice = "Write a function with @decides in handlers/ordering/, or list the type in handlers/ordering/exempt.py."
     assert sorted([*declared, *exempt]) == kinds, advice
 
 

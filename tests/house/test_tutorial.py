@@ -69,7 +69,7 @@ def follow_tutorial(project: Path) -> None:
 
     handler.insert("handlers/help_desk/tickets.py", import_model, before="from messages")
     handler.append("handlers/help_desk/tickets.py", handler.blocks[0])
-    handler.insert("handlers/replays/exempt.py", '"ticket.rated", ', before='"ticket.opened",')
+    handler.insert("handlers/ordering/exempt.py", '"ticket.rated", ', before='"ticket.opened",')
 
     template, declaration, journey_step = email.blocks
     folder = email.locate("notifier/templates/ticket/rated/")

@@ -7,7 +7,7 @@ records the operator's name and reason in the audit trail. A running process tak
 Words with a special meaning:
 
 * An ``Action`` applies to rows of one table, such as the dead letters or the outbox, and is possible only in its ``states``.
-* A ``Decision`` has the operator and the reason (``why``). It is unrelated to the decisions in ``handlers.replays``.
+* A ``Decision`` has the operator and the reason (``why``). It is unrelated to the decisions in ``handlers.ordering``.
 * To *rehearse* is to do a dry run, and to *release* an email is to have it sent again.
 * A ``KeyUse`` is one key together with the stored data that needs it. A *box* is an encrypted value.
 * A *suppressed*, or *stopped*, address is one whose ordinary emails are paused, because earlier ones have bounced.

@@ -11,11 +11,11 @@ from handlers.accounts.held_withdrawals import has_newer_status
 from handlers.context import AnyContext, Context, Programme
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.intake.discarded import follow_up_discard, read_discarded
+from handlers.ordering.discard_emails import email_administrators, email_submitters
+from handlers.ordering.discarded_withdrawals import list_access_tasks
+from handlers.ordering.former_addresses import follow_address_changes, follow_later_moves
+from handlers.ordering.ordering import SUPERSEDED, is_superseded
 from handlers.registry import handlers
-from handlers.replays.discard_emails import email_administrators, email_submitters
-from handlers.replays.discarded_withdrawals import list_access_tasks
-from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
-from handlers.replays.ordering import SUPERSEDED, is_superseded
 from handlers.rights.held import is_authorized, may_send
 from handlers.secrets.held_messages import read_held_message
 from messages.credential import CredentialChanged

@@ -15,7 +15,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final
 
-from handlers.replays.ordering import SUPERSEDED
+from handlers.ordering.ordering import SUPERSEDED
 from store.contract import Row, Transaction, parse_timestamp
 from store.messaging import dead_letters, deferred
 from store.messaging.decisions import StoredDecision

@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.operations.operator_alerts import sanitize_kind
-from handlers.replays.ordering import SUPERSEDED
+from handlers.ordering.ordering import SUPERSEDED
 from messages.answer import Answer
 from messages.envelope import Envelope, Key
 from store.messaging.inbox import InboxEntry

@@ -13,8 +13,8 @@ from functools import partial
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.replays.declarations import declared
-from handlers.replays.ordering import store_past_decisions
+from handlers.ordering.declarations import declared
+from handlers.ordering.ordering import store_past_decisions
 from messages.envelope import Envelope, Key
 from messages.message import has_encrypted_reply
 from store.contract import Transaction

@@ -25,8 +25,8 @@ from frontends.cli.app import (
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line, print_result
 from frontends.command_support.terminal import print_notice
+from handlers.ordering.dispensers import record_submitter_command
 from handlers.program.publishers import ADDED_NAME, added_kinds
-from handlers.replays.dispensers import record_submitter_command
 from messages.errors import Invalid, Misconfigured, Transient
 from messages.values.typed import normalize_identifier
 from store.contract import Store, Transaction

@@ -12,7 +12,7 @@ from typing import NamedTuple
 import pytest
 
 from handlers import registry
-from handlers.replays.dispensers import record_submitter_command
+from handlers.ordering.dispensers import record_submitter_command
 from handlers.secrets.links import decrypt_links
 from messages import account, approval, card, delegate, dispenser, import_, mail, patient, registration, review
 from messages.credential import CredentialChanged

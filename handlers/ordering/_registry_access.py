@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 from handlers.context import AnyContext
 from handlers.dispensing.registry.entry_numbers import list_numbers
-from handlers.replays.dispensers import find_holder
-from handlers.replays.ordering import leave_out_superseded
+from handlers.ordering.dispensers import find_holder
+from handlers.ordering.ordering import leave_out_superseded
 from messages.dispenser import DispenserChanged, DispenserExemptionDeclared, DispenserRegistered
 from messages.import_ import ImportDispensers
 from messages.message import normalize_address

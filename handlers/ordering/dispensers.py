@@ -14,7 +14,7 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.dispensing.registry.entry_numbers import list_numbers
-from handlers.replays.declarations import NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
+from handlers.ordering.declarations import NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
 from messages.dispenser import (
     DispenserChanged,
     DispenserClosed,

@@ -16,11 +16,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from handlers.context import AnyContext
+from handlers.ordering.batches import add_superseded_rows, list_rejected_rows, remove_rows
+from handlers.ordering.declarations import Decision, declared
+from handlers.ordering.former_addresses import follow_address_changes, follow_later_moves
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import Handler, handlers
-from handlers.replays.batches import add_superseded_rows, list_rejected_rows, remove_rows
-from handlers.replays.declarations import Decision, declared
-from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
 from messages.answer import Answer
 from store.contract import Conflict, Transaction
 from store.messaging import decisions

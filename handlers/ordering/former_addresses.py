@@ -13,7 +13,7 @@ from dataclasses import replace
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.replays.declarations import Decision
+from handlers.ordering.declarations import Decision
 from messages.approval import ApprovalSupervisorDecided
 from messages.delegate import DelegateDecided, DelegateLinked, DelegateUnlinked
 from messages.message import normalize_address

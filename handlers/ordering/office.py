@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator
 
 from handlers.context import HandlerContext
-from handlers.replays.declarations import WITHDRAWAL, Decision, decides, without
+from handlers.ordering.declarations import WITHDRAWAL, Decision, decides, without
 from messages.approval import ApprovalFollowedUp
 from messages.import_ import ImportInvitations
 from messages.mail import MailAddressRestored, MailBounced

@@ -10,7 +10,7 @@ from collections.abc import AsyncIterator
 from typing import Final
 
 from handlers.context import HandlerContext
-from handlers.replays.declarations import Decision, decides, without
+from handlers.ordering.declarations import Decision, decides, without
 from messages.patient import (
     PatientMerged,
     PatientMergeDeclined,

@@ -10,14 +10,14 @@ from typing import Final, get_args
 from handlers.accounts.delegates import find_links_for_message
 from handlers.accounts.held_withdrawals import DECISION_NAMES, list_discard_tasks
 from handlers.context import AnyContext
-from handlers.replays._registry_access import (
+from handlers.ordering._registry_access import (
     RemainingAccess,
     describe_submitter,
     list_entry_access,
     list_exemption_access,
     list_import_access,
 )
-from handlers.replays.former_addresses import follow_address_changes, follow_later_moves
+from handlers.ordering.former_addresses import follow_address_changes, follow_later_moves
 from messages.account import AccountCaseClosed, AccountFactorRemoved
 from messages.credential import CredentialChanged, CredentialRosterReceived
 from messages.delegate import DelegateUnlinked

@@ -11,7 +11,7 @@ from collections.abc import AsyncIterator
 
 from handlers.accounts.delegates import find_links_for_message
 from handlers.context import AnyContext, HandlerContext
-from handlers.replays.declarations import ADDITION, NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
+from handlers.ordering.declarations import ADDITION, NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
 from messages.account import AccountCaseClosed
 from messages.approval import (
     ApprovalAdministratorDecided,

@@ -14,10 +14,10 @@ from typing import Final
 from handlers.accounts.main_numbers import get_reported_at
 from handlers.accounts.numbers import is_additional_dea_number
 from handlers.context import HandlerContext
+from handlers.ordering.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
+from handlers.ordering.former_addresses import declare_move
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from handlers.registration.newer_data import is_same_number, list_replaced_credentials
-from handlers.replays.declarations import ADDITION, WITHDRAWAL, Decision, decides, replacing, without
-from handlers.replays.former_addresses import declare_move
 from messages.account import (
     AccountChangeDecided,
     AccountChangeWithdrawn,
