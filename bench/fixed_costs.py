@@ -73,7 +73,7 @@ async def _open_worker(url: str) -> AsyncIterator[Callable[[list[Envelope]], Awa
         writer = ChangeRecordWriter(store, {"bench": bytes(32)}, now, _confirm)
         await writer.flush()
         with ThreadPoolExecutor(1) as threads:
-            quarantine = Quarantine(replace(build_processor(settings, store, threads), notes=writer))
+            quarantine = Quarantine(replace(build_processor(settings, store, threads), journal=writer))
             tune_interpreter()
             yield lambda batch: quarantine.process([Delivery(envelope, False, 0) for envelope in batch])
         if await rows(store, "SELECT DISTINCT state FROM inbox") != [("done",)]:

@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 from bench import state
 from bench.load import FILE_KIND, dea_number, fill
 from bench.stage import Stage
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.secrets import Vault
 from messages.errors import Unanswered
@@ -98,7 +98,7 @@ class SearchedSite:
     async def project(self) -> None:
         """Run the projection in this process until everything is counted."""
         projection = TreatmentsProjection(
-            self.store, Programme(self.policy, Vault({}), ()), now, "bench", lease_seconds=1
+            self.store, ProgramSettings(self.policy, Vault({}), ()), now, "bench", lease_seconds=1
         )
         while not await projection.is_done():
             if not await projection.run_once():

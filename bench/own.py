@@ -105,7 +105,7 @@ async def _nobody_by_name(tx: Transaction) -> Sized:
         typed="nobody",
         number="NOBODY",
         csp="NOBODY",
-        most=21,
+        limit=21,
         **words,
         **filters,
     )

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from bench import usage
 from bench.installation import SESSIONS
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.secrets import Vault
 from store.contract import Store
 from store.reviews import treatments
@@ -55,7 +55,7 @@ async def _measure(new_products: str) -> dict[str, float]:
     async with open_store(settings) as store:
         await use_patient_secret(store)
         await change(store, "ANALYZE")
-        projection = TreatmentsProjection(store, Programme(settings.programme, Vault({}), ()), now, "bench")
+        projection = TreatmentsProjection(store, ProgramSettings(settings.programme, Vault({}), ()), now, "bench")
         await store.write(treatments.request_recount)
         tune_interpreter()
         figures = await _time_projection(projection, "all patients")

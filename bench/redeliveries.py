@@ -58,7 +58,7 @@ async def _measure(url: str, earlier_deliveries: int) -> float:
         await writer.flush()
         [(session,)] = await rows(store, "SELECT pg_backend_pid()")
         with ThreadPoolExecutor(1) as threads:
-            quarantine = Quarantine(replace(build_processor(settings, store, threads), notes=writer))
+            quarantine = Quarantine(replace(build_processor(settings, store, threads), journal=writer))
             before = time.process_time() + usage.cpu_seconds(session)
             for batch in batches:
                 await quarantine.process(batch)

@@ -6,8 +6,8 @@ event for other programs with ``context.publish``. Both go into the outbox, whic
 the commit. A handler ends in one of three ways:
 
 * It returns ``Done``, and the message takes effect.
-* It raises ``Refuse``. The sender is told which rule the message breaks, and writes are undone unless it says ``is_kept``.
-* It raises ``Defer``, and the message waits in the database until another handler's ``Done`` says that it ``brings`` what is
+* It raises ``Refuse``. The sender is told which rule the message breaks, and writes are undone unless it says ``keeps_writes``.
+* It raises ``Defer``, and the message waits in the database until another handler's ``Done`` says that it ``provides`` what is
   missing. So an answer can wait for a ticket that has not arrived yet.
 
 Slow work, such as hashing a password, is a handler's ``prepare`` function, which runs before the transaction. Its result is

@@ -29,7 +29,7 @@ P = TypeVar("P", default=None)
 
 
 @dataclass(frozen=True, slots=True)
-class Programme:
+class ProgramSettings:
     """The settings of the state's prescription monitoring program that handlers and sweeps need."""
 
     policy: Policy
@@ -67,7 +67,7 @@ class Context:
     """The values that handlers and sweeps share. ``seq`` is the message's sequence number in the inbox. A sweep has none."""
 
     tx: Transaction
-    programme: Programme
+    programme: ProgramSettings
     """The site's settings for the business rules."""
     now: datetime
     seq: int | None = None
@@ -91,7 +91,7 @@ class Context:
         return datetime.combine(self.today, time(6, 30), tzinfo=self.policy.zone)
 
     @property
-    def occasion(self) -> str:
+    def dedup_key(self) -> str:
         """Return the default deduplication key of an email: the message's sequence number, or the date of the sweep."""
         return self.today.isoformat() if self.seq is None else str(self.seq)
 
@@ -101,7 +101,7 @@ class Context:
         recipient: str,
         facts: Mapping[str, JsonValue],
         *,
-        occasion: str = "",
+        dedup_key: str = "",
         is_per_address: bool = True,
         due_at: datetime | None = None,
     ) -> None:
@@ -111,13 +111,13 @@ class Context:
             notice: the name of the template.
             recipient: an email address.
             facts: the template's variables.
-            occasion: the deduplication key, such as a ticket number. The default identifies this message, or this day's sweep.
-            is_per_address: whether the address is part of the key. If false, put the account id into ``occasion``, so that a
+            dedup_key: the deduplication key, such as a ticket number. The default identifies this message, or this day's sweep.
+            is_per_address: whether the address is part of the key. If false, put the account id into ``dedup_key``, so that a
                 changed address gets no second copy.
             due_at: when to send it. Emails of one template that are due for one person together become a single summary
                 email, if the template names one (``listed_in`` in its notice.toml).
         """
-        key = f"{notice}:{occasion or self.occasion}"
+        key = f"{notice}:{dedup_key or self.dedup_key}"
         if is_per_address:
             key = f"{key}:{recipient.casefold()}"
         # The outbox ignores a message whose ``key`` it already has. The first argument is the channel.
@@ -178,7 +178,7 @@ class PrepareContext:
     """The context of a ``prepare`` function. It runs before the transaction, so it cannot write."""
 
     envelope: Envelope
-    programme: Programme
+    programme: ProgramSettings
     now: datetime
     received_at: datetime
     snapshot: Any

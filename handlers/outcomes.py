@@ -17,7 +17,7 @@ class Done:
 
     result: Mapping[str, JsonValue] | None = None
     """The data for the reply, if the sender requested one."""
-    brings: tuple[str, ...] = field(default=(), compare=False)
+    provides: tuple[str, ...] = field(default=(), compare=False)
     """The prerequisites that this message has created. Deferred messages that wait for them become due immediately."""
     record: str = field(default="", compare=False)
     """The id of the affected record for the audit trail, if the message itself does not name it."""
@@ -36,7 +36,7 @@ class Refuse(Exception):
     field: str | None = None
     faults: tuple[FieldFault, ...] = ()
     """The validation errors of individual fields."""
-    is_kept: bool = False
+    keeps_writes: bool = False
     """Whether the handler's writes are kept. Otherwise a handler must not write anything before it refuses. Some refusals have an
     effect: a failed login is counted (rule 37), and a refused query is recorded (rule 24)."""
     result: Mapping[str, JsonValue] | None = None

@@ -14,7 +14,6 @@ from messages.message import (
     Line,
     LongProse,
     Message,
-    Moment,
     Ncpdp,
     OptionalSealed,
     OrBlank,
@@ -24,6 +23,7 @@ from messages.message import (
     Reference,
     Sealed,
     ShortLine,
+    Timestamp,
     codes,
     from_text,
     person,
@@ -205,7 +205,7 @@ class AccountPasswordSet(FromUser):
     returns = StoredPassword
 
     password: Sealed
-    set_at: Moment | None = None
+    set_at: Timestamp | None = None
     current_password: OptionalSealed = None
 
 
@@ -654,4 +654,4 @@ class AccountTermsAccepted(FromUser):
     refusals = codes("terms_unknown")
 
     version: ShortLine
-    accepted_at: Moment
+    accepted_at: Timestamp

@@ -7,7 +7,7 @@ from typing import Annotated, Final
 from pydantic import Field
 
 from messages.history import AnswerKey
-from messages.message import Day, Email, Items, Line, Message, Moment, Part, Reference, codes, from_text
+from messages.message import Day, Email, Items, Line, Message, Part, Reference, Timestamp, codes, from_text
 from messages.results import EndedCards, StoredCards
 from messages.rights import allow
 from messages.values.formats import Format
@@ -52,7 +52,7 @@ class CardRosterReceived(Message):
     returns = StoredCards
     rights = allow()
 
-    as_of: Moment
+    as_of: Timestamp
     cards: Annotated[tuple[Card, ...], Items(CARDS_PER_MESSAGE, least=1)]
 
 
@@ -79,7 +79,7 @@ class CardListLoaded(Message):
         "total": 1, "cards": [{"number": "MM-204118", "date_of_birth": "1980-01-31", "valid_until": "2027-06-30"}]}"""
 
     administrator: Email
-    as_of: Moment
+    as_of: Timestamp
     source: Line
     total: Annotated[int, Field(ge=1, le=10**9)]
     is_confirmed: bool = False
@@ -105,7 +105,7 @@ class CardUnlistedEnded(Message):
     sample = '{"administrator": "administrators@example.org", "as_of": "2026-11-24T14:00:00Z"}'
 
     administrator: Email
-    as_of: Moment
+    as_of: Timestamp
 
 
 class CardChecked(Message):

@@ -23,11 +23,11 @@ from messages.message import (
     Items,
     Line,
     Message,
-    Moment,
     OrBlank,
     Part,
     Reference,
     ShortLine,
+    Timestamp,
     codes,
     from_text,
     publishes,
@@ -106,7 +106,7 @@ class CredentialChanged(Message):
     account_id: Reference | None = None
     number: Number | None = None
     expires_on: OrBlank[Day] = None
-    as_of: Moment | None = None
+    as_of: Timestamp | None = None
 
     @model_validator(mode="after")
     def _require_account_or_number(self) -> CredentialChanged:
@@ -213,5 +213,5 @@ class CredentialRosterReceived(Message):
     events = publishes("account.reinstated", "account.suspended", "credential.roster_received")
     returns = AppliedRoster
 
-    as_of: Moment
+    as_of: Timestamp
     holders: Annotated[tuple[Annotated[CspHolder, BeforeValidator(_drop_invalid_fields)], ...], Items(5000, least=1)]

@@ -30,7 +30,6 @@ from messages.message import (
     Items,
     Line,
     Message,
-    Moment,
     Ncpdp,
     Npi,
     OrBlank,
@@ -42,6 +41,7 @@ from messages.message import (
     Reference,
     Result,
     ShortLine,
+    Timestamp,
     codes,
     from_text,
     publishes,
@@ -395,7 +395,7 @@ class ImportedLicense(LenientRow):
     expires_on: Day | None = None
     email: Email | None = None
     npi: Npi | None = None
-    as_of: Annotated[Moment, Field(strict=False)] | None = None
+    as_of: Annotated[Timestamp, Field(strict=False)] | None = None
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
@@ -535,7 +535,7 @@ class ImportedReview(Part):
 
     reviewer: Reference
     on_behalf_of: Reference | None = None
-    reviewed_at: Moment
+    reviewed_at: Timestamp
     patient: IdentifyingFacts
 
 
@@ -574,7 +574,7 @@ class ImportFills(TableBatch):
     version: Literal["4.1", "4.2", "4.2A", "4.2B", "5.0"]
     separator: Annotated[str, StringConstraints(pattern=r"^[^A-Za-z0-9 \x00]$")]
     terminator: Annotated[str, StringConstraints(pattern=r"^[^A-Za-z0-9 \x00]$")]
-    extracted_at: Moment | None = None
+    extracted_at: Timestamp | None = None
     rows: Annotated[tuple[Annotated[str, StringConstraints(max_length=FILL_CHARS_MAX)], ...], Items(ROWS_MAX, least=1)]
     exemptions: Annotated[tuple[Exempt | None, ...], Items(ROWS_MAX)] = ()
     earlier_batches: Annotated[tuple[BatchRange, ...], Items(BATCH_RANGES_MAX)] | None = None
@@ -585,7 +585,7 @@ class ImportFills(TableBatch):
     """
     keeps_voids_before_seq: _Seq | None = None
     """For a batch that is applied again: a fill stays voided if a message before the one with this number voided it."""
-    created_at: Moment | None = None
+    created_at: Timestamp | None = None
     """When the rows' ASAP file was created. It orders the batches that have the same ``extracted_at``."""
 
     @model_validator(mode="after")
@@ -615,7 +615,7 @@ class ImportFillsFinished(Message):
     returns = FinishedFills
     sample = '{"extracted_at": "2025-12-01T06:00:00Z", "run": "fills-1", "rejected": 2}'
 
-    extracted_at: Moment
+    extracted_at: Timestamp
     """When the extract was created."""
     run: ShortLine
     """Identifies the run's files. Its counts replace those of an earlier run with the same value."""
@@ -666,7 +666,7 @@ class ImportComparison(Message):
         '{"extracted_at": "2025-12-01T06:00:00Z", "periods": [{"first_on": "2021-01-01", "last_on": "2025-11-30"}]}'
     )
 
-    extracted_at: Moment
+    extracted_at: Timestamp
     periods: Annotated[tuple[FillPeriod, ...], Items(ROWS_MAX, least=1)]
     dispensers: Annotated[tuple[ShortLine, ...], Items(_LISTED_MAX)] = ()
     """Count only the fills of these pharmacies. If it is empty, count all."""
@@ -705,7 +705,7 @@ class ImportWithdrawal(Message):
     )
     sample = '{"extracted_at": "2025-12-01T06:00:00Z", "period": {"first_on": "2021-01-01", "last_on": "2025-11-30"}}'
 
-    extracted_at: Moment
+    extracted_at: Timestamp
     period: FillPeriod
     after_seq: _Seq = 0
     limit: int = Field(default=WITHDRAWALS_MAX, ge=1, le=WITHDRAWALS_MAX)

@@ -29,7 +29,7 @@ from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
 from messages.lists.today import TodaySection
-from messages.message import Day, Email, Line, Message, Moment, OrBlank, Reference, ShortLine, codes, person
+from messages.message import Day, Email, Line, Message, OrBlank, Reference, ShortLine, Timestamp, codes, person
 from messages.registration import Applicant, FilePart, PartNumber
 from messages.rights import allow
 from messages.values.formats import Format
@@ -251,8 +251,8 @@ class PostedAlert(Shown):
     author: str
     concern: str
     text: str
-    posted_at: Moment
-    withdrawn_at: Moment | None = None
+    posted_at: Timestamp
+    withdrawn_at: Timestamp | None = None
 
 
 class LinkedPerson(Shown):
@@ -279,7 +279,7 @@ class DelegateLink(Shown):
     supervisor: LinkedPerson
     state: Literal["asked", "approved"]
     registration: bool
-    asked_at: Moment
+    asked_at: Timestamp
     delegate_standing: Standing | None = None
     supervisor_standing: Standing | None = None
     delegate_role: str | None = None
@@ -293,7 +293,7 @@ class EndedLink(Shown):
     delegate: LinkedPerson
     supervisor: LinkedPerson
     state: Literal["refused", "ended"]
-    decided_at: Moment
+    decided_at: Timestamp
 
 
 class ListedStep(Shown):
@@ -304,7 +304,7 @@ class ListedStep(Shown):
     to: str | None = None
     category: str | None = None
     text: str | None = None
-    at: Moment
+    at: Timestamp
 
 
 class ListedTicket(Shown):
@@ -322,15 +322,15 @@ class ListedTicket(Shown):
     requester_phone: str | None = None
     subject: str
     description: str
-    opened_at: Moment
+    opened_at: Timestamp
     steps: tuple[ListedStep, ...]
     earlier_steps: int | None = None
     """How many steps before these are left out, because the history is too long for one reply."""
     next_acts: tuple[str, ...] = ()
     assignee: str | None = None
     escalated_to: str | None = None
-    respond_by: Moment | None = None
-    resolve_by: Moment | None = None
+    respond_by: Timestamp | None = None
+    resolve_by: Timestamp | None = None
 
 
 class ConductCase(Shown):
@@ -349,7 +349,7 @@ class ConductCase(Shown):
     reporter_name: str | None = None
     reporter_email: str | None = None
     text: str
-    reported_at: Moment
+    reported_at: Timestamp
     steps: tuple[ListedStep, ...]
     earlier_steps: int | None = None
     """How many steps before these are left out, because the history is too long for one reply."""
@@ -374,7 +374,7 @@ class ListedDocument(Shown):
     location: str
     state: str
     lacks: tuple[str, ...]
-    received_at: Moment
+    received_at: Timestamp
     added_by: str | None = None
     is_stored: bool = False
 
@@ -383,7 +383,7 @@ class Question(Shown):
     """An administrator's question to the applicant (rule 6)."""
 
     question: str
-    asked_at: Moment
+    asked_at: Timestamp
     answer: str | None = None
     is_open: bool = False
 
@@ -407,7 +407,7 @@ class ListedRegistration(Shown):
     email: str
     role: str
     state: str
-    since: Moment
+    since: Timestamp
     expires_on: Day | None = None
     reason: str | None = None
     form: Applicant
@@ -417,8 +417,8 @@ class ListedRegistration(Shown):
     missing: tuple[str, ...]
     needs: tuple[Need, ...] = ()
     form_version: str | None = None
-    submitted_at: Moment | None = None
-    verified_at: Moment | None = None
+    submitted_at: Timestamp | None = None
+    verified_at: Timestamp | None = None
     trained: bool | None = None
     decided_by: str | None = None
     warnings: tuple[FormWarning, ...] | None = None
@@ -438,7 +438,7 @@ class Submission(Shown):
     message_id: str | None = None
     transaction: str
     file_name: str
-    received_at: Moment
+    received_at: Timestamp
     open_errors: int
     report: dict[str, JsonValue]
     fill: OwnFill | None = None

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from typing import Annotated, Literal
 
-from messages.message import Email, Message, Moment, Prose, codes
+from messages.message import Email, Message, Prose, Timestamp, codes
 from messages.rights import allow
 from messages.values.formats import Format
 
@@ -104,7 +104,7 @@ class MailBounced(Message):
 
     address: Email
     permanence: Permanence
-    bounced_at: Moment | None = None
+    bounced_at: Timestamp | None = None
     status: MailStatus | None = None
     is_from_other_mailbox: bool | None = None
     """True if the address passed the email on, and another mailbox rejected it, such as one member of a group. The address

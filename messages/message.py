@@ -74,7 +74,7 @@ _GROUP_BY_STANDING: Mapping[Standing, Group | Literal["anyone"]] = {
     "administrator": "administrators",
     "programme_manager": "administrators",
 }
-"""The group that each standing implies. All other standings imply ``account_holders``."""
+"""The group that each standing implies. All other required_roles imply ``account_holders``."""
 
 
 def person(**groups: Group | Literal["anyone"]) -> Mapping[str, Group | Literal["anyone"]]:
@@ -132,7 +132,7 @@ class Message(BaseModel):
     builds_on: ClassVar[str] = ""
     """The field that identifies the message's prerequisite, such as an account.
 
-    The handler raises ``Defer`` if it does not exist yet. The handler that creates it returns ``Done(brings=…)``.
+    The handler raises ``Defer`` if it does not exist yet. The handler that creates it returns ``Done(provides=…)``.
     """
     about: ClassVar[str] = ""
     """The field that identifies the affected record in the audit trail. Empty if there is no such record."""
@@ -209,7 +209,8 @@ class Message(BaseModel):
     def _derive_acted_by(cls, rights: Rights) -> None:
         """Give each acting person the group that their standing implies, unless a base class has set one."""
         implied = {
-            field: _GROUP_BY_STANDING.get(standing, "account_holders") for field, standing in rights.standings.items()
+            field: _GROUP_BY_STANDING.get(standing, "account_holders")
+            for field, standing in rights.required_roles.items()
         }
         cls.acted_by = person(**{field: cls.acted_by.get(field, group) for field, group in implied.items()})
 
@@ -415,7 +416,7 @@ def is_sealed(value: str) -> bool:
     return _SEALED.fullmatch(value) is not None
 
 
-Moment = Annotated[
+Timestamp = Annotated[
     AwareDatetime, Field(ge=datetime(FIRST_YEAR, 1, 1, tzinfo=UTC), lt=datetime(9999, 12, 31, tzinfo=UTC))
 ]
 """A timestamp with a time zone. It is stored in UTC."""

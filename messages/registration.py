@@ -15,7 +15,6 @@ from messages.message import (
     Items,
     Line,
     Message,
-    Moment,
     OrBlank,
     Part,
     Prose,
@@ -23,6 +22,7 @@ from messages.message import (
     Result,
     Sealed,
     ShortLine,
+    Timestamp,
     codes,
     person,
     publishes,
@@ -120,7 +120,7 @@ class Consent(Part):
     """The terms of use that the applicant agreed to. They apply from the date of registration (rules 1 and 26)."""
 
     terms_version: ShortLine
-    agreed_at: Moment
+    agreed_at: Timestamp
 
 
 class FromApplicant(Message):
@@ -218,7 +218,7 @@ class RegistrationDocumentReceived(FromApplicant):
     size_bytes: int = Field(ge=1, le=1024**3)
     sha256: Sha256
     location: Line
-    received_at: Moment
+    received_at: Timestamp
     administrator: Email | None = None
 
 

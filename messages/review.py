@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from messages.message import Message, Moment, OrBlank, Reference, ShortLine, codes, person, publishes
+from messages.message import Message, OrBlank, Reference, ShortLine, Timestamp, codes, person, publishes
 from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient
 from messages.rights import allow
@@ -37,7 +37,7 @@ class ReviewRecorded(Message):
 
     reviewer: Reference
     patient: NamedPatient
-    reviewed_at: Moment
+    reviewed_at: Timestamp
     on_behalf_of: Reference | None = None
 
 

@@ -47,15 +47,15 @@ Subject = Literal["account", "registration", "case", "request"]
 
 @dataclass(frozen=True, slots=True)
 class Rights:
-    """Who may send a message type. ``standings`` has the required role for each field that identifies an acting person."""
+    """Who may send a message type. ``required_roles`` has the required role for each field that identifies an acting person."""
 
-    standings: Mapping[str, Standing]
+    required_roles: Mapping[str, Standing]
     never_own: Subject | None = None
     """The subject of the decision. Nobody may decide on their own account, registration, case or request."""
     is_query: bool = False
     """The message requests a patient's record, so a denial is recorded (rules 24, 116)."""
 
 
-def allow(*, never_own: Subject | None = None, is_query: bool = False, **standings: Standing) -> Rights:
+def allow(*, never_own: Subject | None = None, is_query: bool = False, **required_roles: Standing) -> Rights:
     """Build ``Rights`` from keywords such as ``decided_by="administrator"``. Without any, the sender acts on its own behalf."""
-    return Rights(MappingProxyType(standings), never_own, is_query)
+    return Rights(MappingProxyType(required_roles), never_own, is_query)

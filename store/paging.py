@@ -32,7 +32,7 @@ async def paged(
 ) -> AsyncIterator[Sequence[Row]]:
     """Yield the rows of a query page by page. Empty pages are left out.
 
-    The query sorts by a unique key and returns only the rows after the previous page. It ends with ``LIMIT :most``. Every
+    The query sorts by a unique key and returns only the rows after the previous page. It ends with ``LIMIT :limit``. Every
     page is therefore equally fast, and rows that are added or deleted in the meantime cause no gap and no repetition.
 
     Args:
@@ -43,7 +43,7 @@ async def paged(
         values: The other parameters of the query.
     """
     cursor = {parameter: first_value for parameter, (_, first_value) in after.items()}
-    while rows := await tx.rows(statement, **values, **cursor, most=page):
+    while rows := await tx.rows(statement, **values, **cursor, limit=page):
         yield rows
         if len(rows) < page:
             return
@@ -53,10 +53,10 @@ async def paged(
 async def iter_page_totals(tx: Transaction, statement: str) -> AsyncIterator[Row]:
     """Yield the rows of a query that summarizes one page of a table, for all pages. The caller adds them up.
 
-    The query reads ``:most`` rows whose numbers are above ``:after``, and returns the highest of each group as ``last_no``.
+    The query reads ``:limit`` rows whose numbers are above ``:after``, and returns the highest of each group as ``last_no``.
     """
     after = 0
-    while totals := await tx.rows(statement, after=after, most=_SUMMARIZED_ROWS):
+    while totals := await tx.rows(statement, after=after, limit=_SUMMARIZED_ROWS):
         for total in totals:
             yield total
         after = max(total["last_no"] for total in totals)
@@ -64,26 +64,26 @@ async def iter_page_totals(tx: Transaction, statement: str) -> AsyncIterator[Row
 
 async def iter_table(tx: Transaction, table: str, *, page: int) -> AsyncIterator[Sequence[Row]]:
     """Yield all rows of any table page by page, in the order of its key."""
-    rows = await tx.rows(f"first_page.{table}", most=page)
+    rows = await tx.rows(f"first_page.{table}", limit=page)
     while rows:
         yield rows
         if len(rows) < page:
             return
-        rows = await tx.rows(f"next_page.{table}", **_read_key(table, rows[-1]), most=page)
+        rows = await tx.rows(f"next_page.{table}", **_read_key(table, rows[-1]), limit=page)
 
 
 async def count_rows(tx: Transaction, table: str, *, page: int) -> int:
     """Count the rows of any table page by page, so that no statement gets slower as the table grows."""
-    last_counted = await tx.row(f"first_page.{table}", most=1)
+    last_counted = await tx.row(f"first_page.{table}", limit=1)
     if last_counted is None:
         return 0
     count = 1
     while page_end := await tx.row(f"later_key.{table}", **_read_key(table, last_counted), skipped=page - 1):
         last_counted = page_end
         count += page
-    return count + len(await tx.rows(f"next_page.{table}", **_read_key(table, last_counted), most=page))
+    return count + len(await tx.rows(f"next_page.{table}", **_read_key(table, last_counted), limit=page))
 
 
 def _read_key(table: str, row: Row) -> dict[str, Value]:
     parameters = statements("sqlite")[f"next_page.{table}"].parameters
-    return {column: row[column] for column in parameters if column != "most"}
+    return {column: row[column] for column in parameters if column != "limit"}

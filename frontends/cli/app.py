@@ -22,7 +22,7 @@ from frontends.cli.journaling import journal_changes
 from frontends.cli.output import display_zone
 from frontends.cli.usage_errors import describe_invalid_request, describe_usage_error
 from frontends.command_support.errors import WrongUse as WrongUse  # noqa: PLC0414 - the commands import it from here
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.site_file import with_running_site_settings
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
@@ -79,16 +79,16 @@ def _run_command(argv: Sequence[str]) -> int:
         os.dup2(os.open(os.devnull, os.O_WRONLY), sys.stdout.fileno())
         return EXIT_BROKEN_PIPE
     except CycloptsError as error:
-        print_notice(f"pmp: {describe_usage_error(error)}")
+        print_stderr(f"pmp: {describe_usage_error(error)}")
         return EXIT_USAGE
     except ValidationError as error:
         reason = describe_invalid_request(error)
         if reason is None:
             raise
-        print_notice(f"pmp: {reason}")
+        print_stderr(f"pmp: {reason}")
         return EXIT_USAGE
     except PmpError as error:
-        print_notice(f"pmp: {error}")
+        print_stderr(f"pmp: {error}")
         return exit_code(error)
     return result if isinstance(result, int) else EXIT_OK
 
@@ -176,7 +176,7 @@ def warn_about_settings(settings: Settings) -> None:
     """Print warnings about settings that are unknown or probably not intended."""
     setting_names = [setting.name for setting in describe_settings(settings)]
     for warning in (*warn_of_unknown_variables(setting_names), *list_warnings(settings)):
-        print_notice(f"warning: {warning}")
+        print_stderr(f"warning: {warning}")
 
 
 @asynccontextmanager

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, NamedTuple
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, load_site_settings, store_to_change
 from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.command_support.errors import WrongUse
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import PmpError
 from messages.values.operators import build_app_id
 from store.contract import Store
@@ -147,7 +147,7 @@ async def _collect_changed(
                     changed.append(number)
                 bar.advance()
         except PmpError:
-            print_notice(
+            print_stderr(
                 f"{len(changed)} of {total} were {action.participle} before this error. "
                 "Run the command again to process the rest."
             )

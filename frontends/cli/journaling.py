@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
 
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import Misconfigured, Transient
 from store.contract import Store
 from store.recovery import journal
@@ -43,7 +43,7 @@ async def _publish_or_warn(settings: Settings, store: Store) -> None:
     except (Transient, Misconfigured) as error:
         failure = f"{error} {_RETRY_ADVICE}"
     if failure:
-        print_notice(
+        print_stderr(
             "warning: The changes made by this command are NOT in the journal, so a "
             f"recovery would silently undo them. {failure}"
         )

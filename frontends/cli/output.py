@@ -13,7 +13,7 @@ from datetime import UTC, date, datetime, tzinfo
 from itertools import zip_longest
 from typing import TYPE_CHECKING, Any, TypeVar
 
-from frontends.command_support.terminal import print_notice, sanitize_text, wrap_text
+from frontends.command_support.terminal import print_stderr, sanitize_text, wrap_text
 from messages.values.date_display import format_date, format_datetime
 from store.contract import format_db_timestamp
 
@@ -71,7 +71,7 @@ def print_wrapped(line: str, *, indent: str = "", rest: str = "") -> None:
 def print_next_step(line: str) -> None:
     """Print the next step on standard error, but only for a person at a terminal."""
     if sys.stderr.isatty():
-        print_notice(f"→ {line}")
+        print_stderr(f"→ {line}")
 
 
 def print_json(document: object) -> None:

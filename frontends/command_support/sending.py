@@ -8,7 +8,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from frontends.command_support.files import Body
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.answer import Answer
 from messages.envelope import ASAP
 from workers.client import Publisher
@@ -43,7 +43,7 @@ def warn_if_no_reply(name: str, timeout_seconds: float) -> Iterator[None]:
         f"No reply for {name} yet; waiting up to {timeout_seconds:g} seconds. Run `pmp "
         "status` to check whether a worker and a relay are running."
     )
-    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_notice, text)
+    timer = asyncio.get_running_loop().call_later(_SILENT_SECONDS, print_stderr, text)
     try:
         yield
     finally:

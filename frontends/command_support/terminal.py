@@ -14,7 +14,7 @@ def sanitize_text(text: object) -> str:
     return "".join(character if character.isprintable() or character == "\n" else "�" for character in normalized)
 
 
-def print_notice(line: str) -> None:
+def print_stderr(line: str) -> None:
     """Print a notice for the user on standard error, so that it stays out of the output that programs read."""
     if sys.stderr.isatty():
         lines = wrap_text(line, shutil.get_terminal_size().columns, may_overflow=True)

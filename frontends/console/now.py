@@ -168,5 +168,5 @@ async def help_page(context: ConsoleContext) -> Response:
     if name not in HELP:
         return await context.page("missing", "Page not found", status=404)
     snapshot = await context.site.snapshots.latest()
-    firing = [alert for alert in snapshot.needs if alert.name == name]
+    firing = [alert for alert in snapshot.alerts if alert.name == name]
     return await context.page("help", HELP[name].title, help=HELP[name], present=firing)

@@ -64,7 +64,7 @@ async def outgoing_page(context: ConsoleContext) -> Response:
     snapshot = await context.site.snapshots.latest()
     messages = await store.read(partial(_read_outbox, chosen_filter))
     suppressed_address_count = await store.read(bounces.count_suppressed)
-    stalled_alerts = [alert for alert in snapshot.needs if alert.name in _STALLED_ALERTS]
+    stalled_alerts = [alert for alert in snapshot.alerts if alert.name in _STALLED_ALERTS]
     problems = [alert.text for alert in stalled_alerts] or describe_outbox_problems(snapshot)
     return await context.page(
         "outgoing",

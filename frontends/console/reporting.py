@@ -10,7 +10,7 @@ from starlette.responses import Response
 from frontends.console import safe_text
 from frontends.console.request_context import ConsoleContext
 from frontends.console.safe_text import SafeText
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.dispensing.days.deadlines import Overdue, iter_overdue_dispensers
 from handlers.secrets.held_messages import load_held_submissions
 from messages.values.date_display import format_date
@@ -40,7 +40,7 @@ async def reporting_page(context: ConsoleContext) -> Response:
     )
 
 
-async def _read_reporting(tx: Transaction, programme: Programme, today: date) -> _Reporting:
+async def _read_reporting(tx: Transaction, programme: ProgramSettings, today: date) -> _Reporting:
     held = await load_held_submissions(tx, programme.vault)
     batches = iter_overdue_dispensers(tx, today, programme.policy, held=held)
     overdue = [pharmacy async for batch in batches for pharmacy in batch]

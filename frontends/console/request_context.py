@@ -22,7 +22,7 @@ from frontends.console._rates import RateMeter
 from frontends.console.safe_text import SafeText
 from frontends.console.sessions import Session, Sessions
 from frontends.server_common.templates import load_templates
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.operations.status_snapshot import Snapshot
 from messages.values.date_display import format_time
 from store.contract import Store, parse_timestamp
@@ -95,7 +95,7 @@ class ConsoleState:
 
     store: Store
     settings: Settings
-    programme: Programme
+    programme: ProgramSettings
     clock: Callable[[], datetime]
     snapshots: SnapshotCache
     """The cached state of the database and the operator alerts."""
@@ -238,8 +238,8 @@ class ConsoleContext:
 
 def _build_navigation_badges(snapshot: Snapshot) -> dict[str, SafeText]:
     """Return the number of messages that need an operator, by the path of their page. A page with none has no badge."""
-    held_states = {alert.about for alert in snapshot.needs if alert.name == "mail_held"}
-    is_mail_stalled = any(alert.name == "mail_stands_still" for alert in snapshot.needs)
+    held_states = {alert.about for alert in snapshot.alerts if alert.name == "mail_held"}
+    is_mail_stalled = any(alert.name == "mail_stands_still" for alert in snapshot.alerts)
     outgoing = sum(
         group.count
         for group in snapshot.status.outbox

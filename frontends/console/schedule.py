@@ -19,7 +19,7 @@ from handlers.operations.alert_checks import list_late_sweeps
 from handlers.operations.alert_keys import name_job_component
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.schedule import JOBS
-from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, sweeps
+from handlers.sweeps import AnySweep, CleanupSweep, IntervalSweep, sweeps
 from messages.values.date_display import format_date, format_time
 from workers.operator_tools.operator_actions import run_sweep
 from workers.scheduler.scheduler import Scheduler
@@ -29,7 +29,7 @@ async def schedule_page(context: ConsoleContext) -> Response:
     """Show when each sweep ran and runs next."""
     snapshot = await context.site.snapshots.latest()
     policy = context.site.programme.policy
-    missed_alert = next((alert for alert in snapshot.needs if alert.name == "sweep_missed"), None)
+    missed_alert = next((alert for alert in snapshot.alerts if alert.name == "sweep_missed"), None)
     late = list_late_sweeps(snapshot.status, snapshot.pauses, policy)
     failing_components = {failure.part for failure in snapshot.status.troubles}
     failing = {name for name in sweeps() if name_job_component(name) in failing_components}
@@ -108,7 +108,7 @@ async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: An
         return context.refuse(
             "/schedule", f"No changes were made. The {sweep.name} job has already run for {format_date(run_date)}."
         )
-    verb, noun = ("cleaned up", "row") if isinstance(sweep, ChoreSweep) else ("queued", "message")
+    verb, noun = ("cleaned up", "row") if isinstance(sweep, CleanupSweep) else ("queued", "message")
     return context.redirect(
         "/schedule",
         f"The {sweep.name} job ran for {format_date(run_date)} and {verb} {safe_text.pluralize(count, noun)}.",
@@ -116,7 +116,7 @@ async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: An
 
 
 def _describe_dry_run(sweep: AnySweep, run_date: date, notification_counts: Counter[str]) -> str:
-    if isinstance(sweep, ChoreSweep):
+    if isinstance(sweep, CleanupSweep):
         return f"The {sweep.name} job does not send any messages. It deletes expired data."
     summary = "no messages."
     if notification_counts:

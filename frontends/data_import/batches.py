@@ -19,7 +19,7 @@ from typing import IO, Any, Final, NamedTuple, TypeVar
 from pydantic import BaseModel
 
 from frontends.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.asap.values import Pharmacy, Record
 from messages.errors import FieldFault, Invalid, Malformed
 from messages.files.archives import ArchiveLimits
@@ -180,7 +180,7 @@ class SheetReader:
     def _sample_checked_rows(self, file: Path, stream: IO[bytes], opened: FoundTable) -> list[Row]:
         """Print which sheets are left out, read the whole table to check its dates, and return a sample of its rows."""
         if opened.left_out:
-            print_notice(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
+            print_stderr(f"{file}: These sheets or files will not be imported: {'; '.join(opened.left_out)}.")
         all_rows = opened.table if self.column_map.date_format else self._reject_day_first_dates(opened.table)
         return sample_rows_randomly(self.watch_survey(file, stream, all_rows))
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Final
 
 from frontends.command_support.files import check_readable
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.batches import FileSurvey, ReadBatch
 from frontends.data_import.license_list import LicenseListRun
 from frontends.data_import.missing_links import MissingLinks, report_missing_links
@@ -156,7 +156,7 @@ class ImportJob:
         """
         await self._send_files(files, read_batches, sender, on_progress)
         if sender is not None and sender.must_repeat:
-            print_notice("Other fills were imported after these files, so their rows are now applied again.")
+            print_stderr("Other fills were imported after these files, so their rows are now applied again.")
             sender.begin_repetition()
             self._forget_results()
             await self._send_files(files, read_batches, sender, on_progress)

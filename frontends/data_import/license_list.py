@@ -6,7 +6,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
 
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.batches import ReadBatch
 from frontends.data_import.sending import BatchSender, send_import_message
 from handlers.program.dates import format_count
@@ -61,7 +61,7 @@ class LicenseListRun:
             if step.is_confirmed:  # The next step must confirm the number that is still on hold after this one.
                 remaining_to_confirm = step.held
         for notice in self._list_notices():
-            print_notice(notice)
+            print_stderr(notice)
 
     async def _take_step(self, sender: BatchSender, message: ImportLicensesFinished) -> FinishedLicenses:
         answer = await send_import_message(sender.publisher, message, sender.timeout_seconds)

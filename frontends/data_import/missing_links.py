@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from pathlib import Path
 
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.refused import MissingRows
 from frontends.data_import.sending import BatchSender, send_import_message
 from messages.import_ import ROWS_MAX, ImportDelegates, ImportedRows
@@ -27,7 +27,7 @@ async def report_missing_links(sender: BatchSender, output: MissingRows, *, has_
     if not links:
         return MissingLinks()
     file = output.write(("delegate_id", "supervisor_id"), [(link.delegate_id, link.supervisor_id) for link in links])
-    print_notice(
+    print_stderr(
         "warning: Delegate relationships from earlier imports that are missing from these files: "
         f"{'at least ' if len(links) == ROWS_MAX else ''}{len(links):,}. They still grant access. If the files are a complete "
         f"extract, have these relationships removed in the portal. They are listed in {file}."

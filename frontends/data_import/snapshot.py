@@ -14,7 +14,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 
 from frontends.command_support.errors import WrongUse
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.missing_fills import MISSING_PERCENT_MAX, MissingFills, exceeds_threshold
 from frontends.data_import.sending import BatchSender, send_import_message
 from messages.import_ import (
@@ -209,7 +209,7 @@ class Snapshot:
 
     def _report(self, text: str) -> None:
         self.result.notes.append(text)
-        print_notice(text)
+        print_stderr(text)
 
 
 def _count_all(counts: ComparedFills) -> int:

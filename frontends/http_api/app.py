@@ -29,7 +29,7 @@ from frontends.http_api.guide.pages import guide_routes
 from frontends.http_api.request_secrets import RequestSecrets
 from frontends.server_common.broker_logins import BrokerLogins, TooMany
 from frontends.server_common.client_address import get_client_address
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.dispensing.checks.parsing import build_file_rules
 from handlers.dispensing.checks.record_lists import parse_record_list
 from handlers.dispensing.intake.record_validation import validate_record
@@ -86,7 +86,7 @@ _STATUS_BY_CODE = {
 class HttpApi:
     """The endpoints of the HTTP API."""
 
-    def __init__(self, amqp_url: str, store: Store, programme: Programme, limits: Limits) -> None:
+    def __init__(self, amqp_url: str, store: Store, programme: ProgramSettings, limits: Limits) -> None:
         vault = programme.vault
         self._logins = BrokerLogins(amqp_url, vault.sealing_key if vault.can_seal else None)
         self._store = store

@@ -22,7 +22,7 @@ from frontends.local.sample_site import (
 from frontends.local.site_file import LOCAL
 from frontends.local.site_settings import is_portal_loopback_only
 from frontends.local.without_samples import is_without_samples, rule_out_samples
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from messages.errors import PmpError
 from store.contract import Store
 from workers import factory
@@ -43,7 +43,7 @@ class Samples:
 
 
 async def prepare_samples(
-    site: Settings, programme: Programme, say: Say, *, is_private: bool, no_samples: bool
+    site: Settings, programme: ProgramSettings, say: Say, *, is_private: bool, no_samples: bool
 ) -> Samples:
     """Add sample drugs and users to a local development site, unless samples are ruled out now or were in an earlier run."""
     async with factory.open_store(site) as store:
@@ -68,7 +68,7 @@ async def prepare_samples(
         return samples
 
 
-async def _seed_database(store: Store, site: Settings, programme: Programme, today: date) -> Samples:
+async def _seed_database(store: Store, site: Settings, programme: ProgramSettings, today: date) -> Samples:
     """Add the drugs and the test account. Only a new database with a portal on this machine gets users too."""
     is_new_with_portal = bool(site.portal_listen) and await is_new_store(store)
     await start_with_examples(store, site.programme.ndc_digits, factory.now())

@@ -17,7 +17,7 @@ from frontends.local.private import write_owner_only_file
 from frontends.local.sample_account import PLACEHOLDER_PASSWORD, open_approved_account
 from frontends.local.site_file import TEST_ACCOUNT
 from frontends.local.without_samples import is_without_samples
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from messages.dispensation import DispensationRecordsSubmitted, Dispenser, Patient, Prescriber, Record
 from messages.dispensation_details import DispenserDetails
@@ -119,7 +119,7 @@ async def is_new_store(store: Store) -> bool:
     return not newest_message.seq  # The sequence number is 0 until the first message arrives.
 
 
-async def add_sample_users(store: Store, programme: Programme, now: datetime, file: Path) -> None:
+async def add_sample_users(store: Store, programme: ProgramSettings, now: datetime, file: Path) -> None:
     """Publish the terms, and open an account for each group of users. Their passwords go into the file."""
     passwords = {name: f"Try-{secrets.token_hex(6)}-7" for name in _USERS}
     hashes = {name: programme.vault.hash(password) for name, password in passwords.items()}

@@ -37,7 +37,7 @@ from frontends.local.site_file import LOCAL, build_api_url, temporary_site_file
 from frontends.local.site_settings import complete_settings, is_private_site
 from frontends.servers.portal import serving_portal
 from frontends.servers.web import create_sign_in_link, web_services
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from store.operations import audit
 from workers import bootstrap, factory
 from workers.broker.declare import declare
@@ -113,7 +113,7 @@ async def prepare_store_keys(settings: Settings, local: Path = LOCAL) -> Setting
 
 @asynccontextmanager
 async def _serve_beside_roles(
-    site: Settings, programme: Programme, samples: Samples, say: Say, *, is_private: bool
+    site: Settings, programme: ProgramSettings, samples: Samples, say: Say, *, is_private: bool
 ) -> AsyncIterator[None]:
     """Say where everything is. While the block runs, serve the portal and SFTP, and keep a private site's file for clients."""
     sealing_key = programme.vault.sealing_key

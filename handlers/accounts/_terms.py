@@ -32,7 +32,7 @@ async def announce_new_terms(context: AnyContext, account: Account) -> str | Non
             "version": current_terms.version,
             "effective_on": current_terms.effective_on.isoformat(),
         },
-        occasion=f"{account.account_id}:{current_terms.version}",
+        dedup_key=f"{account.account_id}:{current_terms.version}",
     )
     return current_terms.version
 
@@ -52,7 +52,7 @@ async def publish_terms(context: HandlerContext[AccountTermsPublished]) -> Done:
     ):
         raise Refuse("version_exists", "This version of the terms of use has already been published.", field="version")
     context.publish("account.terms_published", {"version": message.version})
-    return Done(brings=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
+    return Done(provides=(f"terms:{message.version}",))  # wakes the acceptances that arrived first
 
 
 @handles(AccountTermsCanceled)

@@ -106,7 +106,7 @@ def _notify_suspended_by_administrator(
         variables.update(until=None, ends_on=ends_on)
     else:
         variables.update(until=ends_on)
-    context.notify("account.suspended", event.account.email, variables, occasion=_build_update_key(context, event))
+    context.notify("account.suspended", event.account.email, variables, dedup_key=_build_update_key(context, event))
 
 
 def _notify_lapsed(context: Context, event: _Event, credential: HeldCredential, others: Sequence[_Obstacle]) -> None:
@@ -120,7 +120,7 @@ def _notify_lapsed(context: Context, event: _Event, credential: HeldCredential, 
         "sanction": credential.status if credential.status in SANCTIONS else None,
     }
     context.notify(
-        "credential.lapsed", event.account.email, variables, occasion=_build_lapse_key(context, event, credential)
+        "credential.lapsed", event.account.email, variables, dedup_key=_build_lapse_key(context, event, credential)
     )
 
 
@@ -147,13 +147,13 @@ def _build_update_key(context: Context, event: _Event) -> str:
     """Return the deduplication key of an update. For another email, return the empty key, which selects the default."""
     if event.ended is None:
         return ""
-    return f"{event.account.account_id}:{event.ended}:{STILL_SUSPENDED}:{context.occasion}"
+    return f"{event.account.account_id}:{event.ended}:{STILL_SUSPENDED}:{context.dedup_key}"
 
 
 def _build_lapse_key(context: Context, event: _Event, credential: HeldCredential) -> str:
     if update_key := _build_update_key(context, event):
         return update_key
-    return f"{credential.account_id}:{credential.kind}:{context.occasion}"
+    return f"{credential.account_id}:{credential.kind}:{context.dedup_key}"
 
 
 def _notify_reinstated(context: Context, account: Account, reason: str | None) -> None:
@@ -164,7 +164,9 @@ def _notify_reinstated(context: Context, account: Account, reason: str | None) -
         variables["next_step"] = "set_password"
     elif account.password_expires_on <= context.today:
         variables["next_step"] = "reset_password"
-    context.notify("account.reinstated", account.email, variables, occasion=f"{account.account_id}:{context.occasion}")
+    context.notify(
+        "account.reinstated", account.email, variables, dedup_key=f"{account.account_id}:{context.dedup_key}"
+    )
     if not account.password_hash:  # An imported user gets no invitation while the account is suspended.
         notify_invited(context, account)
 
@@ -174,4 +176,4 @@ def notify_invited(context: Context, user: Account | Invitee) -> None:
     # The email names the day on which this system takes over, if that is still to come.
     begins_on = context.policy.first_day.isoformat() if context.today < context.policy.first_day else None
     variables = {"name": f"{user.first_name} {user.last_name}", "begins_on": begins_on}
-    context.notify("account.invited", user.email, variables, occasion=user.account_id, is_per_address=False)
+    context.notify("account.invited", user.email, variables, dedup_key=user.account_id, is_per_address=False)

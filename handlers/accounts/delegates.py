@@ -81,7 +81,7 @@ def notify_delegate(
         "delegate.link_decided",
         delegate.email,
         {"name": delegate.name, "supervisor_name": supervisor.name, "decision": decision, "reason": reason},
-        occasion=context.envelope.message_id,
+        dedup_key=context.envelope.message_id,
     )
 
 
@@ -117,7 +117,7 @@ def _ask_supervisor(context: AnyContext, delegate: Account, supervisor: Account)
         "delegate.link_asked",
         supervisor.email,
         {"name": supervisor.name, "delegate_name": delegate.name},
-        occasion=context.envelope.message_id,
+        dedup_key=context.envelope.message_id,
     )
 
 

@@ -5,7 +5,7 @@ the default settings, an attacker therefore gets fewer than 100 guesses before a
 A shorter ``login_window_minutes`` or a longer ``password_days`` allows more, and so does each sign-in of the owner, which
 clears the count.
 
-The refusals here have ``is_kept=True``, which commits the transaction although the message is refused, so that the
+The refusals here have ``keeps_writes=True``, which commits the transaction although the message is refused, so that the
 failure is counted.
 """
 
@@ -27,7 +27,7 @@ def lockout_refusal(until: datetime) -> Refuse:
     return Refuse(
         "locked",
         "There have been too many failed sign-in attempts (rule 37).",
-        is_kept=True,
+        keeps_writes=True,
         result={"locked_until": format_db_timestamp(until)},
     )
 
@@ -52,7 +52,7 @@ async def count_login_failure(
     if failures.locked_until is not None and failures.locked_until > context.now:
         return lockout_refusal(failures.locked_until)
     if failures.number < policy.login_failures_max:
-        return replace(refusal, is_kept=True)
+        return replace(refusal, keeps_writes=True)
     minutes = policy.lock_minutes * 2**failures.locks  # doubled for each earlier lock
     until = context.now + timedelta(minutes=minutes)
     await logins.lock(context.tx, address, until=until)

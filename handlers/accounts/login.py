@@ -54,7 +54,7 @@ _CODE_REQUIRED = Refuse(
     "code_required",
     "This account uses multi-factor authentication (MFA), so a verification code is required (rule 122).",
     field="code",
-    is_kept=True,
+    keeps_writes=True,
 )
 
 
@@ -165,7 +165,7 @@ async def _log_in_applicant(
     assert message.session is not None, "applicants are found only for a message with a session"
     if applicant.is_closed:
         text = f"Your registration is closed because {_WHY_CLOSED[applicant.state]}."
-        raise Refuse("registration_closed", text, is_kept=True)
+        raise Refuse("registration_closed", text, keeps_writes=True)
     await logins.clear(context.tx, message.address)
     session = await start_session(
         context, message.session, holder="applicant", holder_id=applicant.registration_id, address=applicant.email
@@ -224,10 +224,10 @@ async def count_portal_failure(context: HandlerContext[AccountLoginFailed]) -> D
 def _check_usable(context: AnyContext, account: Account) -> None:
     """Refuse an account that is not active, or whose password has expired."""
     if account.state != "active":
-        raise Refuse("not_active", "This account is not active (rule 20).", is_kept=True)
+        raise Refuse("not_active", "This account is not active (rule 20).", keeps_writes=True)
     if context.today >= account.password_expires_on:
         text = "The password has expired. Please reset it to sign in (rule 35)."
-        raise Refuse("expired", text, is_kept=True, result={"expired_on": account.password_expires_on.isoformat()})
+        raise Refuse("expired", text, keeps_writes=True, result={"expired_on": account.password_expires_on.isoformat()})
 
 
 def _check_mfa_not_bypassed(context: AnyContext, account: Account) -> None:
@@ -238,7 +238,9 @@ def _check_mfa_not_bypassed(context: AnyContext, account: Account) -> None:
             "Multi-factor authentication (MFA) must be set up first (rule 122). "
             "Send account.factor_added with this account_id, and then sign in with a code."
         )
-        raise Refuse("factor_required", text, field="code", is_kept=True, result={"account_id": account.account_id})
+        raise Refuse(
+            "factor_required", text, field="code", keeps_writes=True, result={"account_id": account.account_id}
+        )
 
 
 async def _check_account_and_code(

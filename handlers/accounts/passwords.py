@@ -78,7 +78,7 @@ def warn_of_expiring_password(context: Context, account_id: str, email: str, nam
         "account.password_expiring",
         email,
         {"name": name, "expires_on": expires_on.isoformat(), "days_left": (expires_on - context.today).days},
-        occasion=f"{account_id}:{context.today.isoformat()}",
+        dedup_key=f"{account_id}:{context.today.isoformat()}",
         is_per_address=False,  # The key leaves out the address, so a changed address gets no second copy.
         due_at=context.reminders_due_at,  # The day's reminders share one time, so that they can be combined into one email.
     )

@@ -114,7 +114,7 @@ async def _remind(context: Context, roster: Roster, scheduled_on: date) -> None:
         "delegate.roster_due",
         roster.email,
         {"name": roster.name, "due_on": confirm_by.isoformat(), "delegates": roster.delegates},
-        occasion=f"{roster.supervisor_id}:{scheduled_on.isoformat()}",
+        dedup_key=f"{roster.supervisor_id}:{scheduled_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,
     )

@@ -91,7 +91,7 @@ async def check_session(context: HandlerContext[SessionChecked]) -> Done:
     user = await describe_session_user(context, session, seconds_left(context, session))
     if user is None or (should_record_activity and not await sessions.save(context.tx, session)):
         # ``save`` returns False if the session has just ended.
-        raise replace(SESSION_OVER, is_kept=True)
+        raise replace(SESSION_OVER, keeps_writes=True)
     return Done(user.as_json())
 
 

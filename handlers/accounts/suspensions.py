@@ -75,11 +75,11 @@ async def set_account_state(context: Context, account: Account, state: State) ->
 
 async def _notify_delegates(context: Context, supervisor: Account, *, has_access: bool) -> None:
     """Tell a supervisor's delegates that their access through this supervisor is paused or restored."""
-    occasion = f"{supervisor.account_id}:{context.occasion}"
+    dedup_key = f"{supervisor.account_id}:{context.dedup_key}"
     async for page in delegates.active_delegates(context.tx, supervisor.account_id):
         for delegate in page:
             template_vars = {"name": delegate.name, "supervisor_name": supervisor.name}
-            _notify_delegate(context, delegate.email, template_vars, occasion, has_access=has_access)
+            _notify_delegate(context, delegate.email, template_vars, dedup_key, has_access=has_access)
 
 
 async def _notify_of_missed_changes(context: Context, delegate: Account) -> None:
@@ -89,17 +89,17 @@ async def _notify_of_missed_changes(context: Context, delegate: Account) -> None
             continue
         if await suspensions.has_changed_during_absence(context.tx, link.supervisor_id, absent_id=delegate.account_id):
             template_vars = {"name": delegate.name, "supervisor_name": link.name}
-            occasion = f"{link.supervisor_id}:{context.occasion}"
-            _notify_delegate(context, delegate.email, template_vars, occasion, has_access=link.is_supervisor_active)
+            dedup_key = f"{link.supervisor_id}:{context.dedup_key}"
+            _notify_delegate(context, delegate.email, template_vars, dedup_key, has_access=link.is_supervisor_active)
 
 
 def _notify_delegate(
-    context: Context, address: str, template_vars: Mapping[str, str], occasion: str, *, has_access: bool
+    context: Context, address: str, template_vars: Mapping[str, str], dedup_key: str, *, has_access: bool
 ) -> None:
     if has_access:
-        context.notify("delegate.access_resumed", address, template_vars, occasion=occasion)
+        context.notify("delegate.access_resumed", address, template_vars, dedup_key=dedup_key)
     else:
-        context.notify("delegate.access_rests", address, template_vars, occasion=occasion)
+        context.notify("delegate.access_rests", address, template_vars, dedup_key=dedup_key)
 
 
 async def end_suspension(context: Context, account: Account, cause: Cause, reason: str, *, actor: str) -> bool:

@@ -14,7 +14,7 @@ from handlers.accounts.rosters import follow_up_rosters
 from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension
 from handlers.context import Context
 from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
-from handlers.sweeps import ChoreSweep, change, daily, every
+from handlers.sweeps import CleanupSweep, change, daily, every
 from store.accounts import accounts, entry_links, logins, reset_links, sessions, suspensions
 
 
@@ -34,9 +34,9 @@ async def password_expiry(context: Context) -> AsyncIterator[None]:
         for user in page:
             expired_on = user.expires_on.isoformat()
             template_vars = {"name": user.name, "expired_on": expired_on}
-            occasion = f"{user.account_id}:{expired_on}"
+            dedup_key = f"{user.account_id}:{expired_on}"
             context.notify(
-                "account.password_expired", user.email, template_vars, occasion=occasion, is_per_address=False
+                "account.password_expired", user.email, template_vars, dedup_key=dedup_key, is_per_address=False
             )
         yield
 
@@ -119,7 +119,7 @@ async def _old_sessions(context: Context) -> int:
 
 
 # This daily job calls each function until it has nothing left to delete.
-LOGIN_TRACES = ChoreSweep(
+LOGIN_TRACES = CleanupSweep(
     "login_traces",
     time.fromisoformat(DAILY_TIMES["login_traces"]),
     (_old_failures, _old_links, _old_entry_links, _old_sessions),

@@ -11,7 +11,7 @@ users each day how to set a password.
 Words with a special meaning:
 
 * An *extract* is what the previous system has exported at one time, and that time (``extracted_at``) orders a fill's versions. As
-  a fill's ``said_at``, it is *backdated*, so that whatever a pharmacy sends counts as newer.
+  a fill's ``reported_at``, it is *backdated*, so that whatever a pharmacy sends counts as newer.
 * The *cutover* is the day on which the state switches to this system. Extracts may be imported several times before it.
 * A ``Tally`` counts a batch's rows. A row is ``stored``, ``refused`` (rejected), or ``repeated`` if it changed nothing. The
   repeated rows include the ``superseded`` ones, which gave way to stored data.

@@ -53,7 +53,7 @@ from store.fill_rows import FillKey
 class ParsedFills:
     """A batch that has been parsed and checked, but not stored yet."""
 
-    said_at: str
+    reported_at: str
     """The extract's time, in the form that sorts before everything that pharmacies send."""
     pharmacies: Sequence[Pharmacy]
     runs: Sequence[Run]
@@ -67,10 +67,10 @@ class ParsedFills:
 def read_fills(message: ImportFills, now: datetime, policy: Policy) -> ParsedFills:
     """Parse and check a batch. This does not need the database."""
     rules = _build_check_rules(now, policy)
-    said_at = backdate_extract_time(min(message.extracted_at or now, now))
+    reported_at = backdate_extract_time(min(message.extracted_at or now, now))
     reader = RowReader(message, rules, ErrorCollector(rules))
-    runs = collect_runs(reader.records(), received_on=rules.today.isoformat(), created_at=said_at)
-    return ParsedFills(said_at, reader.pharmacies, runs, reader.refused, collect_patients(runs))
+    runs = collect_runs(reader.records(), received_on=rules.today.isoformat(), created_at=reported_at)
+    return ParsedFills(reported_at, reader.pharmacies, runs, reader.refused, collect_patients(runs))
 
 
 def check_fill_batch(
@@ -131,8 +131,8 @@ async def _store_batch(context: HandlerContext[ImportFills, ParsedFills]) -> Out
     if tally.stored:  # Searches can then find the patients before the background projection has indexed their records.
         await unprojected_patients.add(context.tx, batch.patients, seq=context.seq)
     if rows:
-        await snapshots.add_extract(context.tx, batch.said_at)
-    contact_details = [(_build_registrant(sources[index]), batch.said_at, context.seq) for index in sorted(sources)]
+        await snapshots.add_extract(context.tx, batch.reported_at)
+    contact_details = [(_build_registrant(sources[index]), batch.reported_at, context.seq) for index in sorted(sources)]
     await registrants.update_registrants(context.tx, contact_details)
 
     dropped_count = len(rows) - len(applicable_rows)
@@ -202,7 +202,7 @@ async def _drop_overtaken_rows(
     created_at = context.message.created_at
     if created_at is None:
         return rows
-    batch = ArchivedBatch(context.seq, context.prepared.said_at, format_db_timestamp(created_at))
+    batch = ArchivedBatch(context.seq, context.prepared.reported_at, format_db_timestamp(created_at))
     await archived_batches.insert(context.tx, batch)
     if not await archived_batches.is_overtaken(context.tx, batch):
         return rows
@@ -228,7 +228,7 @@ async def _drop_superseded_rows(
         if last is None:
             return False
         undoes_void = row.status != "void" and not last.is_active and last.said.seq < repeated_from_seq
-        return undoes_void or last.said.at > row.content.said_at
+        return undoes_void or last.said.at > row.content.reported_at
 
     return [row for row in rows if not is_superseded(row)]
 
@@ -274,7 +274,7 @@ def _describe_batch(batch: ParsedFills, rows: Sequence[FillRow], sources: Iterab
         if source.pharmacy.dispenser != source.stored_under:
             stored_under[source.pharmacy.dispenser] = source.stored_under
     return FillsContained(
-        extracted_at=parse_timestamp(restore_real_time(batch.said_at)),
+        extracted_at=parse_timestamp(restore_real_time(batch.reported_at)),
         periods=joined_periods((day, day) for day in days),
         dispensers=tuple(sorted(all_numbers)),
         stored_under=stored_under,

@@ -76,7 +76,7 @@ class KeyConflicts:
         return False
 
     def _is_same_extract(self, content: Content, message: MessageStamp) -> bool:
-        if message.at == content.said_at:
+        if message.at == content.reported_at:
             return True
         return any(batches.first_seq <= message.seq <= batches.last_seq for batches in self.earlier_batches)
 
@@ -101,4 +101,4 @@ def _is_other_patient(content: Content, stored: FillVersion) -> bool:
 
 
 def _is_same_row(content: Content, version: FillVersion) -> bool:
-    return content.said_at == version.said_at and content.original == version.original
+    return content.reported_at == version.reported_at and content.original == version.original

@@ -75,8 +75,8 @@ class Tally:
         """Count the row at this position as rejected."""
         self.refused.append(RefusedRow(row=row, field=field, text=text))
 
-    def done(self, context: AnyContext, brings: Sequence[str] = ()) -> Done:
-        """Return the outcome of the batch. ``brings`` names what now exists, so that messages waiting for it are retried."""
+    def done(self, context: AnyContext, provides: Sequence[str] = ()) -> Done:
+        """Return the outcome of the batch. ``provides`` names what now exists, so that messages waiting for it are retried."""
         result = ImportedRows(
             seq=context.seq,
             stored=self.stored,
@@ -88,7 +88,7 @@ class Tally:
             older=self.older,
             superseded=self.superseded,
         )
-        return Done(result.as_json(), tuple(brings), status="partly_accepted" if self.refused else "accepted")
+        return Done(result.as_json(), tuple(provides), status="partly_accepted" if self.refused else "accepted")
 
 
 async def store_row_by_row(

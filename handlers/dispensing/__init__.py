@@ -20,7 +20,7 @@ Words with a special meaning in all folders:
 
 * A ``Content`` holds one record's values. Its ``identity`` is the record's key: dispenser number, prescription number, date
   filled, fill number, quantity and partial fill. Its ``marks`` are flags such as ``late`` and "exempt:treatment".
-* A record's ``said_at`` is its submission's ``created_at``: the sender's time (``made_at``), but no later than the receipt.
+* A record's ``reported_at`` is its submission's ``created_at``: the sender's time (``made_at``), but no later than the receipt.
 * A *transaction* is also ASAP's word for a submission, which its sender names by a ``control_number``. A submission's ``form`` is
   its type, such as ``records``, ``zero_report`` or ``void``.
 * A ``dispenser`` is a pharmacy or its number. A ``source`` is usually a ``PharmacyRegistration``: its entry in the register.

@@ -113,14 +113,14 @@ async def _remind_of_missing_days(
     step = name_latest_reminder(context, history, overdue, postponed)
     if step is None:
         return
-    occasion = f"{overdue.dispenser}:{overdue.due_on.isoformat()}:{step}"
+    dedup_key = f"{overdue.dispenser}:{overdue.due_on.isoformat()}:{step}"
     variables = _describe_overdue_dispenser(overdue, rejected_on)
     advice = await ContactAdvice.load(context, dispenser.contacts)
     for address in _list_recipients(context, dispenser, history, overdue):
         # The main contact's key does not include the address, so changing it sends no second copy.
         is_per_address = address != overdue.contact_email
         own_variables = variables | advice.variables_for(address)
-        context.notify("submission.overdue", address, own_variables, occasion=occasion, is_per_address=is_per_address)
+        context.notify("submission.overdue", address, own_variables, dedup_key=dedup_key, is_per_address=is_per_address)
 
 
 def _describe_overdue_dispenser(overdue: Overdue, rejected_on: date | None) -> dict[str, JsonValue]:

@@ -43,7 +43,7 @@ async def open_case(context: HandlerContext[ConductReported]) -> Done:
         raise Refuse("case_exists", "A complaint with this ID has already been filed.", field="case_id")
     # This emails the administrators and publishes the event.
     await announce_case(context, case)
-    return Done({"reference": case.reference}, brings=(f"case_id:{case.case_id}",))
+    return Done({"reference": case.reference}, provides=(f"case_id:{case.case_id}",))
 
 
 async def _find_accused_account_id(context: HandlerContext[ConductReported]) -> str | None:
@@ -67,7 +67,7 @@ async def refer_case(context: HandlerContext[ConductReferred]) -> Done:
         "conduct.referred",
         message.agency_email,
         {"reference": case.reference, "agency": message.agency, "referred_on": context.today.isoformat()},
-        occasion=f"{case.reference}:{case.revision}",
+        dedup_key=f"{case.reference}:{case.revision}",
     )
     publish_case_event(context, "referred", case)
     return DONE

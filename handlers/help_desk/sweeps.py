@@ -67,8 +67,8 @@ def _send_target_email(context: Context, target: TargetNotice, recipient: str) -
         "due_at_text": format_local_datetime(target.due_at, context.policy),
     }
     # ``what`` is response or resolution.
-    occasion = f"{target.number}:{target.period}:{target.what}"
+    dedup_key = f"{target.number}:{target.period}:{target.what}"
     if target.due_at <= context.now:
-        context.notify("ticket.target_missed", recipient, template_vars, occasion=occasion)
+        context.notify("ticket.target_missed", recipient, template_vars, dedup_key=dedup_key)
     else:
-        context.notify("ticket.target_warning", recipient, template_vars, occasion=occasion)
+        context.notify("ticket.target_warning", recipient, template_vars, dedup_key=dedup_key)

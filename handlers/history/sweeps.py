@@ -66,7 +66,7 @@ async def _remind_if_due(context: Context, request_id: str) -> None:
             "asked_at_text": format_local_datetime(request.asked_at, context.policy),
             "last_day": request.collect_until.isoformat(),
         },
-        occasion=f"{request_id}:{reminder_on.isoformat()}",
+        dedup_key=f"{request_id}:{reminder_on.isoformat()}",
         is_per_address=False,
         due_at=context.reminders_due_at,
     )

@@ -16,7 +16,6 @@ Words with a special meaning:
 * An ``OtherOwner`` is a key of another type (its ``sort``), for which the list has a statement in ``other_queries``.
 * ``mark`` is the column with a row's sort key, which serves as the cursor in ``next`` and ``after``.
 * ``page`` in a list's definition is the page size. It is 0 for a computed list, which has no query of its own.
-* ``most`` is a statement's row limit, normally one more than the page size, so that an extra row shows that a page follows.
 * ``only`` in a request selects one item by its ID, or one section of the list ``today`` by its key.
 * ``states`` are the values that a list accepts in the request's filter ``state``.
 * ``by_day`` says that a list's cursor is a text that begins with a date, instead of a number.

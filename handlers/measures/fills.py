@@ -108,7 +108,7 @@ def parse_supplies(
 
     A fill that was reported twice is returned once.
     """
-    copies = find_older_copies((stored.record, stored.owner, stored.said_at) for stored in records)
+    copies = find_older_copies((stored.record, stored.owner, stored.reported_at) for stored in records)
     selected_records = []
     supplies = []
     for stored in records:
@@ -122,7 +122,7 @@ def parse_supplies(
                 original,
                 known,
                 flags=stored.marks,
-                reported_at=stored.said_at,
+                reported_at=stored.reported_at,
                 revision=stored.revision,
             )
             supplies.append(supply.owned_by(stored.owner))

@@ -90,7 +90,7 @@ async def prescriber_figures(context: Context) -> AsyncIterator[None]:
             recipient.email,
             # ``may_lack_reviews`` is set if imported prescriptions count, whose reviews may be in the previous system.
             template_context | {"period": period, "caveat": _CAVEAT if statistics.may_lack_reviews else None},
-            occasion=f"{recipient.account_id}:{quarter}",
+            dedup_key=f"{recipient.account_id}:{quarter}",
             is_per_address=False,  # A changed email address does not get a second copy.
         )
         yield

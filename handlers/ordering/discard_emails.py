@@ -54,6 +54,6 @@ async def email_administrators(context: Context, tasks: Sequence[str]) -> list[s
 async def _notify_once(name: str, context: Context, address: str, extend: Callable[[_Variables], _Variables]) -> None:
     """Change the variables of the email that is waiting for this recipient, or begin a new one."""
     due_at = context.now + _DELAY
-    email = await waiting_emails.find(context.tx, name, address, occasion="discarded", now=context.now)
+    email = await waiting_emails.find(context.tx, name, address, dedup_key="discarded", now=context.now)
     if email is None or not await waiting_emails.update(context.tx, email, extend(email.variables), due_at=due_at):
-        context.notify(name, address, extend({}), occasion=f"discarded:{context.seq}", due_at=due_at)
+        context.notify(name, address, extend({}), dedup_key=f"discarded:{context.seq}", due_at=due_at)

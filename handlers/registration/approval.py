@@ -132,7 +132,7 @@ async def _approve(context: _AdministratorContext, registration: Registration) -
     await _announce_approval(context, registration, role, held_credentials)
     # A credential may have expired while the registration waited. That suspends the account, with an email of its own (rule 21).
     await update_credential_suspensions(context, held_credentials)
-    return Done(brings=(f"account_id:{account_id}",))  # This wakes the messages that wait for the account.
+    return Done(provides=(f"account_id:{account_id}",))  # This wakes the messages that wait for the account.
 
 
 def _check_form_unchanged(registration: Registration, *, seen_version: str | None) -> None:

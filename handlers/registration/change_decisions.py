@@ -226,7 +226,7 @@ async def _notify_user(
     template_vars = {"name": account.name, "change": describe_request(request), "outcome": outcome, "reason": reason}
     if is_approved and await suspensions.list_causes(context.tx, account.account_id):
         template_vars["account_state"] = "suspended"
-    context.notify("account.change_decided", address, template_vars, occasion=request.change_id)
+    context.notify("account.change_decided", address, template_vars, dedup_key=request.change_id)
 
 
 async def _describe_approval(

@@ -179,7 +179,7 @@ def send_missing_items(
         "account.change_incomplete",
         account.email,
         template_vars,
-        occasion=reminder_key,
+        dedup_key=reminder_key,
         is_per_address=not reminder_key,
     )
 

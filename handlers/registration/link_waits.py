@@ -43,9 +43,9 @@ class _PendingLink:
         key = _build_daily_key(context, self.request)
         if isinstance(self.delegate, Registration):
             template_vars["reference"] = self.delegate.registration_id
-            context.notify("registration.supervisor_asked", address, template_vars, occasion=key, is_per_address=False)
+            context.notify("registration.supervisor_asked", address, template_vars, dedup_key=key, is_per_address=False)
         else:
-            context.notify("delegate.link_asked", address, template_vars, occasion=key, is_per_address=False)
+            context.notify("delegate.link_asked", address, template_vars, dedup_key=key, is_per_address=False)
 
     async def tell_delegate(self, context: Context, reminder: Reminder) -> None:
         """Say that the supervisor cannot respond, but not why (rule 20)."""
@@ -58,7 +58,7 @@ class _PendingLink:
             "delegate.link_pending",
             self.delegate.email,
             template_vars,
-            occasion=_build_daily_key(context, self.request),
+            dedup_key=_build_daily_key(context, self.request),
             is_per_address=False,
         )
 
@@ -69,7 +69,7 @@ class _PendingLink:
                 "delegate.link_decided",
                 self.delegate.email,
                 template_vars,
-                occasion=_build_daily_key(context, self.request),
+                dedup_key=_build_daily_key(context, self.request),
             )
 
 

@@ -56,13 +56,13 @@ def send_registration_received(context: HandlerContext[RegistrationSubmitted, st
             "next_steps": next_steps,
             "expires_on": compute_registration_expiry(context.now, context.policy).isoformat(),
         },
-        occasion=message.registration_id,
+        dedup_key=message.registration_id,
     )
 
 
 def send_address_in_use(context: AnyContext, address: str) -> None:
     """Tell the owner that somebody tried to register with the address. Anybody can cause this, so at most once a day."""
-    context.notify("registration.address_in_use", address, {}, occasion=context.today.isoformat())
+    context.notify("registration.address_in_use", address, {}, dedup_key=context.today.isoformat())
 
 
 def send_verification_link(context: AnyContext, registration: Registration, link: Link) -> None:
@@ -71,7 +71,7 @@ def send_verification_link(context: AnyContext, registration: Registration, link
         "registration.email_verification",
         registration.email,
         _link_variables(context, link),
-        occasion=_revision_key(registration),
+        dedup_key=_revision_key(registration),
     )
 
 
@@ -93,7 +93,7 @@ def send_documents_request(
     template_vars["documents"] = [*list_documents_to_send(progress, role), *optional_documents]
     template_vars["supervisors"] = [link.name for link in supervisors]
     context.notify(
-        "registration.documents_wanted", registration.email, template_vars, occasion=_revision_key(registration)
+        "registration.documents_wanted", registration.email, template_vars, dedup_key=_revision_key(registration)
     )
 
 
@@ -114,14 +114,14 @@ def send_supervisor_requests(
     if registration.state in WAITS_ON_PROGRAMME:
         del template_vars["expires_on"]
     for link in links:
-        occasion = registration.registration_id
+        dedup_key = registration.registration_id
         if link.supervisor_id in asked_before:
-            occasion = _revision_key(registration)
+            dedup_key = _revision_key(registration)
         context.notify(
             "registration.supervisor_asked",
             link.email,
             template_vars | {"name": link.name, "delegate_name": registration.name},
-            occasion=occasion,
+            dedup_key=dedup_key,
         )
     if links and registration.state != "documents":  # In that state, the registration waits for documents.
         supervisors: list[JsonValue] = [link.name for link in links]
@@ -131,7 +131,7 @@ def send_supervisor_requests(
             "registration.waits_for_supervisor",
             registration.email,
             template_vars | {"name": registration.name, "supervisors": supervisors},
-            occasion=_revision_key(registration),
+            dedup_key=_revision_key(registration),
         )
 
 
@@ -139,7 +139,7 @@ def send_supervisors_refused(context: AnyContext, registration: Registration, re
     """Tell the applicant that all supervisors have refused (rule 7)."""
     template_vars = _deadline_variables(context, registration) | {"reason": reason}
     context.notify(
-        "registration.supervisors_refused", registration.email, template_vars, occasion=_revision_key(registration)
+        "registration.supervisors_refused", registration.email, template_vars, dedup_key=_revision_key(registration)
     )
 
 
@@ -148,7 +148,7 @@ def send_supervisors_unknown(context: AnyContext, registration: Registration, ad
     template_vars = _deadline_variables(context, registration)
     template_vars["addresses"] = [*addresses]
     context.notify(
-        "registration.supervisors_unknown", registration.email, template_vars, occasion=_revision_key(registration)
+        "registration.supervisors_unknown", registration.email, template_vars, dedup_key=_revision_key(registration)
     )
 
 
@@ -156,7 +156,7 @@ def send_question(context: AnyContext, registration: Registration, question: str
     """Send the question of an administrator to the applicant (rule 6)."""
     template_vars = _deadline_variables(context, registration) | {"question": question}
     context.notify(
-        "registration.information_wanted", registration.email, template_vars, occasion=_revision_key(registration)
+        "registration.information_wanted", registration.email, template_vars, dedup_key=_revision_key(registration)
     )
 
 
@@ -212,7 +212,7 @@ def send_approval(
             "limited_until": "you have completed the 30-minute in-person training" if is_limited else None,
             **({"is_suspended": 1} if is_suspended else {}),
         },
-        occasion=registration.registration_id,
+        dedup_key=registration.registration_id,
     )
 
 
@@ -222,7 +222,7 @@ def send_full_access(context: AnyContext, account: Account) -> None:
         "registration.full_access",
         account.email,
         {"name": account.name, "role": account.role},
-        occasion=account.account_id,
+        dedup_key=account.account_id,
     )
 
 
@@ -237,5 +237,5 @@ def send_rejection(context: AnyContext, registration: Registration, reason: str)
             "reference": registration.registration_id,
             "reason": reason,
         },
-        occasion=registration.registration_id,
+        dedup_key=registration.registration_id,
     )

@@ -62,7 +62,7 @@ async def _remind(
         "registration.reminder",
         registration.email,
         template_vars,
-        occasion=f"{registration.registration_id}:{registration.state_since.isoformat()}:{reminder.number}",
+        dedup_key=f"{registration.registration_id}:{registration.state_since.isoformat()}:{reminder.number}",
         is_per_address=False,
     )
 
@@ -77,6 +77,6 @@ async def _expire(registration: Registration, missing_texts: Sequence[str], cont
     await delegates.end_all(context.tx, registration_id, now=context.now)
     template_vars = {"name": registration.verified_name, "reference": registration_id, "why": reason}
     context.notify(
-        "registration.expired", registration.email, template_vars, occasion=registration_id, is_per_address=False
+        "registration.expired", registration.email, template_vars, dedup_key=registration_id, is_per_address=False
     )
     context.publish("registration.expired", {"registration_id": registration_id})

@@ -78,4 +78,4 @@ async def _expire(request: ChangeRequest, missing_texts: Sequence[str], context:
         "reason": reason,
         "expired_on": context.today.isoformat(),
     }
-    context.notify("account.change_decided", account.email, template_vars, occasion=request.change_id)
+    context.notify("account.change_decided", account.email, template_vars, dedup_key=request.change_id)

@@ -65,12 +65,12 @@ def _sum_counts(prescriber: Prescriber, counts_by_number: Mapping[str, ReviewCou
 
 
 def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCounts) -> None:
-    """Request the email. Its deduplication key (``occasion``) allows one for each account and day, even if the job runs again."""
+    """Request the email. Its deduplication key allows one for each account and day, even if the job runs again."""
     context.notify(
         "review.due_digest",
         prescriber.email,
         {"name": prescriber.name, **build_reminder_variables(counts)},
-        occasion=f"{prescriber.account_id}:{context.occasion}",  # A daily job's own occasion is its date.
+        dedup_key=f"{prescriber.account_id}:{context.dedup_key}",  # A daily job's own key is its date.
         is_per_address=False,  # A changed email address does not get a second copy.
         due_at=context.reminders_due_at,  # A person's reminders of this morning are merged into one email.
     )

@@ -1,7 +1,7 @@
 """Check that the person behind a message has permission to send it, before its handler runs.
 
 Each message model declares its ``rights``. ``acted_by`` lists the fields that can identify the acting person, and
-``acting`` is the one that is set in a given message. For each such field, ``rights.standings`` names the required role,
+``acting`` is the one that is set in a given message. For each such field, ``rights.required_roles`` names the required role,
 which selects a check below. ``rights.never_own`` names a subject, such as ``account``, on which nobody may decide for
 themselves. ``rights.is_query`` marks a request for patient data, whose refusals are recorded.
 """
@@ -77,7 +77,7 @@ async def check_person(context: AnyContext) -> None:
     # This check comes first, because an applicant is rarely an administrator and "your own registration" is the clearer reason.
     if rights.never_own == "registration":
         await subjects.check_not_own_registration(context, person, field)
-    required_role = rights.standings[field]
+    required_role = rights.required_roles[field]
     check = _CHECK_BY_REQUIRED_ROLE[required_role]
     if check is not None and not await _is_overtaken_withdrawal(context, person, required_role):
         await check(context, person, field)
@@ -105,9 +105,9 @@ def validate_rights_declaration(model: type[Message]) -> None:
     model_location = f"{model.__name__} in messages/{model.family}.py"
     if rights is None:
         raise Misconfigured(f"{model_location} does not say who may send it. Set `rights = allow(…)`.")
-    if rights.standings.keys() != model.acted_by.keys():
+    if rights.required_roles.keys() != model.acted_by.keys():
         raise Misconfigured(f"`rights` and `acted_by` of {model_location} must name the same fields.")
-    if unknown := set(rights.standings.values()) - _CHECK_BY_REQUIRED_ROLE.keys():
+    if unknown := set(rights.required_roles.values()) - _CHECK_BY_REQUIRED_ROLE.keys():
         raise Misconfigured(f"`rights` of {model_location} names an unknown standing: {', '.join(sorted(unknown))}.")
     if rights.never_own is not None and f"{rights.never_own}_id" not in model.model_fields:
         raise Misconfigured(f"`never_own` of {model_location} needs the field {rights.never_own}_id.")

@@ -43,7 +43,7 @@ async def announce_case(context: Context, case: Case) -> None:
     }
     reviewers = await _list_reviewers(context, case)
     for administrator in reviewers:
-        context.notify("conduct.reported", administrator, template_vars, occasion=case.reference)
+        context.notify("conduct.reported", administrator, template_vars, dedup_key=case.reference)
     if not reviewers:
         await _ask_for_reviewer(context, case)
     publish_case_event(context, "reported", case)
@@ -80,7 +80,7 @@ async def _ask_for_reviewer(context: Context, case: Case) -> None:
     week = max((context.today - reported_on).days, 0) // 7
     template_vars = {"reference": case.reference, "reported_on": reported_on.isoformat()}
     for address in await _list_substitutes(context, case):
-        context.notify("conduct.needs_reviewer", address, template_vars, occasion=f"{case.reference}:{week}")
+        context.notify("conduct.needs_reviewer", address, template_vars, dedup_key=f"{case.reference}:{week}")
 
 
 async def _list_substitutes(context: Context, case: Case) -> list[str]:

@@ -63,5 +63,4 @@ async def record_refused_query(
                 ),
                 account_id=requester,
             )
-    # ``is_kept`` commits these writes although the message is refused.
-    return replace(refusal, is_kept=True, result={"outcome": "disallowed"})
+    return replace(refusal, keeps_writes=True, result={"outcome": "disallowed"})

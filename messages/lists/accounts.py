@@ -7,7 +7,7 @@ from typing import Final, Literal
 
 from messages.history_report import Shown
 from messages.lists.registrations import FormWarning, Need
-from messages.message import Day, Moment
+from messages.message import Day, Timestamp
 from messages.registration import Applicant
 
 NO_PASSWORD_ON: Final = date(1970, 1, 1)
@@ -18,7 +18,7 @@ class SuspensionCause(Shown):
     """Why an account is suspended: ``administrator``, or a credential as in ``credential:dea`` (rules 20, 21)."""
 
     cause: str
-    since_at: Moment
+    since_at: Timestamp
     until_on: Day | None = None
 
 
@@ -56,7 +56,7 @@ class AccountChange(Shown):
     ground: str
     by: str | None = None
     reason: str | None = None
-    at: Moment
+    at: Timestamp
 
 
 class ListedChange(Shown):
@@ -74,7 +74,7 @@ class ListedChange(Shown):
     name: str
     what: Literal["role", "dea_number", "address", "numbers"]
     value: str
-    asked_at: Moment
+    asked_at: Timestamp
     form: Applicant | None = None
     needs: tuple[Need, ...]
     warnings: tuple[FormWarning, ...] = ()
@@ -140,7 +140,7 @@ class AcceptedTerms(Shown):
     """A version of the terms of use that the user has accepted."""
 
     version: str
-    accepted_at: Moment
+    accepted_at: Timestamp
 
 
 class ListedAccount(Shown):
@@ -166,7 +166,7 @@ class ListedAccount(Shown):
     job: str | None = None
     employment: str | None = None
     npi: str | None = None
-    approved_at: Moment
+    approved_at: Timestamp
     password_expires_on: Day
     has_factor: bool
     state: Literal["active", "suspended", "revoked", "deactivated"]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from messages.history_report import Shown
-from messages.message import Day, Moment
+from messages.message import Day, Timestamp
 
 
 class ListedExemption(Shown):
@@ -22,7 +22,7 @@ class ErrorClosing(Shown):
     errors: int
     administrator: str
     reason: str
-    closed_at: Moment
+    closed_at: Timestamp
 
 
 class ListedContactChange(Shown):
@@ -31,7 +31,7 @@ class ListedContactChange(Shown):
     added: tuple[str, ...]
     removed: tuple[str, ...]
     changed_by: str
-    changed_at: Moment
+    changed_at: Timestamp
 
 
 ContactProblem = Literal[

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from messages.history_report import Shown
-from messages.message import Moment
+from messages.message import Timestamp
 
 
 class ListedMeasure(Shown):
@@ -23,7 +23,7 @@ class ListedQuarter(Shown):
     """
 
     quarter: str
-    computed_at: Moment | None = None
+    computed_at: Timestamp | None = None
     all: dict[str, str] | None = None
     medicaid: dict[str, str] | None = None
     notes: tuple[str, ...] = ()

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Literal
 
 from messages.history_report import Shown
-from messages.message import Moment
+from messages.message import Timestamp
 
 
 class ListedProposal(Shown):
@@ -17,9 +17,9 @@ class ListedProposal(Shown):
     no: int
     kind: Literal["merge", "tell_apart"]
     state: str
-    found_at: Moment
+    found_at: Timestamp
     evidence: tuple[str, ...]
-    decided_at: Moment | None = None
+    decided_at: Timestamp | None = None
     decided_by: str | None = None
 
 
@@ -30,8 +30,8 @@ class ListedCards(Shown):
     ``card.roster_received`` has no ``total``, ``administrator`` or ``source``.
     """
 
-    as_of: Moment
-    loaded_at: Moment
+    as_of: Timestamp
+    loaded_at: Timestamp
     cards: int
     unlisted: int
     total: int | None = None

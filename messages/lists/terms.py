@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from messages.history_report import Shown
-from messages.message import Day, Moment
+from messages.message import Day, Timestamp
 
 
 class ListedTerms(Shown):
@@ -11,7 +11,7 @@ class ListedTerms(Shown):
 
     version: str
     effective_on: Day
-    published_at: Moment
+    published_at: Timestamp
     in_force: bool
     text: str | None = None
-    canceled_at: Moment | None = None
+    canceled_at: Timestamp | None = None

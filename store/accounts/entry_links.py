@@ -57,4 +57,4 @@ async def use(tx: Transaction, link_id: str) -> bool:
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("entry_links.forget_before", moment=format_db_timestamp(before), most=page)
+    return await tx.run("entry_links.forget_before", moment=format_db_timestamp(before), limit=page)

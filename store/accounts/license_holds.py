@@ -82,7 +82,7 @@ async def iter_keys(tx: Transaction, hold: Hold, *, page: int) -> AsyncIterator[
 
 async def list_first_keys(tx: Transaction, hold: Hold, *, limit: int) -> list[str]:
     """Return the first page of ``iter_keys``."""
-    return [row["match_key"] for row in await tx.rows("license_holds.keys", hold=hold, after_no=0, most=limit)]
+    return [row["match_key"] for row in await tx.rows("license_holds.keys", hold=hold, after_no=0, limit=limit)]
 
 
 async def move(tx: Transaction, key: str, hold: Hold, *, to: Hold | None, arrived_by: datetime | None) -> bool:

@@ -63,21 +63,21 @@ async def get_newest(tx: Transaction) -> LicenseList | None:
 
 async def count_awaiting(tx: Transaction, selection: AwaitingFilter, *, limit: int) -> int:
     """Count the selected accounts, up to a limit."""
-    return await read_count(tx, "license_lists.count_awaiting", **_build_parameters(selection), most=limit)
+    return await read_count(tx, "license_lists.count_awaiting", **_build_parameters(selection), limit=limit)
 
 
 async def load_awaiting(
     tx: Transaction, selection: AwaitingFilter, *, offset: int, limit: int
 ) -> list[AwaitingAccount]:
     """Return a page of the selected accounts, with the earliest expiration first."""
-    rows = await tx.rows("license_lists.awaiting", **_build_parameters(selection), most=limit, skipped=offset)
+    rows = await tx.rows("license_lists.awaiting", **_build_parameters(selection), limit=limit, skipped=offset)
     return [build_from_row(AwaitingAccount, row) for row in rows]
 
 
 async def count_suspended(tx: Transaction, *, lapses_after: date, lapses_by: date, limit: int) -> int:
     """Count the accounts that are suspended for an unconfirmed expiration between two dates, up to a limit."""
     return await read_count(
-        tx, "license_lists.count_suspended", lapses_after=lapses_after, lapses_by=lapses_by, most=limit
+        tx, "license_lists.count_suspended", lapses_after=lapses_after, lapses_by=lapses_by, limit=limit
     )
 
 

@@ -68,7 +68,7 @@ async def delete_old(tx: Transaction, before: datetime, *, locked_before: dateti
         "logins.forget_before",
         moment=format_db_timestamp(before),
         locked_before=format_db_timestamp(locked_before),
-        most=page,
+        limit=page,
     )
 
 

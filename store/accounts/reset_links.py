@@ -66,7 +66,7 @@ async def invalidate_all(tx: Transaction, account_id: str) -> None:
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` reset links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("resets.forget_before", moment=format_db_timestamp(before), most=page)
+    return await tx.run("resets.forget_before", moment=format_db_timestamp(before), limit=page)
 
 
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:

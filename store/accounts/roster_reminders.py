@@ -84,7 +84,7 @@ async def count_tasks(tx: Transaction, done: DoneMarks) -> int:
 
 async def list_tasks(tx: Transaction, done: DoneMarks, *, offset: int, limit: int) -> list[Reminded]:
     """Return a page of the open tasks, those with the most searches first."""
-    rows = await tx.rows("roster_reminders.tasks", skipped=offset, most=limit, **done.parameters)
+    rows = await tx.rows("roster_reminders.tasks", skipped=offset, limit=limit, **done.parameters)
     return [build_from_row(Reminded, row) for row in rows]
 
 

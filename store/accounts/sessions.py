@@ -64,13 +64,13 @@ async def end_all_for_holder(tx: Transaction, holder_id: str, *, except_hash: st
 
 async def end_all(tx: Transaction) -> None:
     """End every session."""
-    while await tx.run("sessions.forget_before", moment=_END_OF_TIME, most=10_000):
+    while await tx.run("sessions.forget_before", moment=_END_OF_TIME, limit=10_000):
         pass
 
 
 async def delete_expired(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sessions that ended before this time. Return how many; 0 means that none are left."""
-    return await tx.run("sessions.forget_before", moment=format_db_timestamp(before), most=page)
+    return await tx.run("sessions.forget_before", moment=format_db_timestamp(before), limit=page)
 
 
 async def is_pharmacy_contact(tx: Transaction, address: str) -> bool:

@@ -15,7 +15,7 @@ class ArchivedBatch:
 
     seq: int
     extracted_at: str
-    """The ``said_at`` of its rows."""
+    """The ``reported_at`` of its rows."""
     created_at: str
     """The time in its file's header."""
 

@@ -27,7 +27,7 @@ class Query:
         if self.statement == FILLS.statement:
             from_on, to_on = period
             values |= {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-        return await tx.rows(self.statement, **values, most=self.page)
+        return await tx.rows(self.statement, **values, limit=self.page)
 
 
 DISPENSERS: Final = Query("exports.dispensers", {"dispenser": ""})

@@ -51,7 +51,7 @@ class StoredExemption:
 class FillVersion:
     """The drug and the patient in one version of a stored fill."""
 
-    said_at: str
+    reported_at: str
     """The stored time of the extract or transaction that brought this version."""
     original: str
     """The record as it was sent."""
@@ -72,7 +72,7 @@ class FillVersion:
 async def load_fill_versions(tx: Transaction, content: Content) -> list[FillVersion]:
     """Return all versions of the stored fill that has the key of the record ``content``, beginning with the current one."""
     rows = await tx.rows("dispensations.said", **build_key_parameters(content))
-    return [build_from_row(FillVersion, row) for row in rows]
+    return [build_from_row(FillVersion, row, reported_at=row["said_at"]) for row in rows]
 
 
 async def insert_account(
@@ -144,7 +144,7 @@ async def load_link_state(tx: Transaction, delegate_id: str, supervisor_id: str)
 
 async def list_missing_links(tx: Transaction, since_seq: int, *, limit: int) -> tuple[MissingLink, ...]:
     """Return the imported links that are still approved, and that no message from ``since_seq`` on has listed."""
-    rows = await tx.rows("imports.unlisted_links", seq=since_seq, most=limit)
+    rows = await tx.rows("imports.unlisted_links", seq=since_seq, limit=limit)
     return tuple(MissingLink(delegate_id=row["delegate_id"], supervisor_id=row["supervisor_id"]) for row in rows)
 
 

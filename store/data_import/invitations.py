@@ -68,7 +68,7 @@ async def count_invited(tx: Transaction, day: date) -> int:
 
 async def load_next_invitees(tx: Transaction, *, limit: int) -> Sequence[Invitee]:
     """Return the next users in the queue who are still active and still have no password."""
-    return [build_from_row(Invitee, row) for row in await tx.rows("invitations.waiting", most=limit)]
+    return [build_from_row(Invitee, row) for row in await tx.rows("invitations.waiting", limit=limit)]
 
 
 async def mark_invited(tx: Transaction, account_id: str, day: date) -> bool:

@@ -54,7 +54,7 @@ _Age = Literal["older", "same", "newer"]
 class _Extract(NamedTuple):
     """The extract with which the stored fills are compared."""
 
-    said_at: str
+    reported_at: str
     batch_seqs: frozenset[int]
     """These are given only for an extract that has no time of its own. It is then recognized by its batches."""
     last_batch_seq: int
@@ -64,15 +64,15 @@ class _Extract(NamedTuple):
         stored_by = MessageStamp(group["said_at"], group["seq"])
         repeated_by = MessageStamp(group["confirmed_at"], group["confirmed_seq"])
         last_message = max(stored_by, repeated_by)
-        is_same = last_message.seq in self.batch_seqs if self.batch_seqs else last_message.at == self.said_at
+        is_same = last_message.seq in self.batch_seqs if self.batch_seqs else last_message.at == self.reported_at
         if is_same:
             return "same"
-        return "older" if last_message < MessageStamp(self.said_at, self.last_batch_seq) else "newer"
+        return "older" if last_message < MessageStamp(self.reported_at, self.last_batch_seq) else "newer"
 
 
-async def add_extract(tx: Transaction, said_at: str) -> None:
+async def add_extract(tx: Transaction, reported_at: str) -> None:
     """Record that fills of this extract were imported."""
-    await tx.run("snapshots.add_extract", said_at=said_at)
+    await tx.run("snapshots.add_extract", said_at=reported_at)
 
 
 async def find_newest_extract_time(tx: Transaction) -> datetime | None:
@@ -83,9 +83,9 @@ async def find_newest_extract_time(tx: Transaction) -> datetime | None:
 
 async def finish_run(tx: Transaction, run: ImportFillsFinished) -> int:
     """Store a run's counts, and return how many rejected rows of its extract are still to be corrected."""
-    said_at = backdate_extract_time(run.extracted_at)
-    await tx.run("snapshots.put_run", said_at=said_at, run=run.run, rejected_rows=run.rejected - run.corrected)
-    return max(sum(row["rejected_rows"] for row in await tx.rows("snapshots.runs", said_at=said_at)), 0)
+    reported_at = backdate_extract_time(run.extracted_at)
+    await tx.run("snapshots.put_run", said_at=reported_at, run=run.run, rejected_rows=run.rejected - run.corrected)
+    return max(sum(row["rejected_rows"] for row in await tx.rows("snapshots.runs", said_at=reported_at)), 0)
 
 
 async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: int) -> ComparedFills:
@@ -173,14 +173,14 @@ def _select_requested_rows(rows: Sequence[Row], request: ImportComparison) -> It
 async def withdraw_missing(tx: Transaction, request: ImportWithdrawal, *, now: datetime, seq: int) -> WithdrawnFills:
     """Void the next active fills of the period that only older extracts have contained."""
     page = await _find_page(tx, request.after_seq, seq)
-    said_at = backdate_extract_time(request.extracted_at)
+    reported_at = backdate_extract_time(request.extracted_at)
     rows = await tx.rows(
         "snapshots.older",
         after_seq=request.after_seq,
         to_seq=page.to_seq,
         first_on=request.period.first_on.isoformat(),
         last_on=request.period.last_on.isoformat(),
-        said_at=said_at,
+        said_at=reported_at,
         limit=request.limit,
     )
     keys = [read_fill_key(row) for row in rows]
@@ -189,8 +189,8 @@ async def withdraw_missing(tx: Transaction, request: ImportWithdrawal, *, now: d
     current_versions = await dispensations.lock_last_versions(tx, keys)
     for key, version in current_versions.items():
         # ``version.said.at`` is the time of the last extract or submission that contained the fill.
-        if version.is_active and version.said.at < said_at:
-            await dispensations.void_stored(tx, key, MessageStamp(said_at, seq), now=now)
+        if version.is_active and version.said.at < reported_at:
+            await dispensations.void_stored(tx, key, MessageStamp(reported_at, seq), now=now)
             withdrawn += 1
     # If the limit was reached, the last message may have more fills, so the next request starts with it again.
     next_seq = rows[-1]["seq"] - 1 if len(rows) == request.limit else page.next_seq

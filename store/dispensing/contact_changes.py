@@ -58,7 +58,7 @@ async def insert_change(tx: Transaction, dispenser: str, change: ContactChange) 
 
 async def load_changes(tx: Transaction, dispenser: str, *, limit: int) -> list[ContactChange]:
     """Return the latest changes of the dispenser with this key, newest first."""
-    rows = await tx.rows("contact_changes.latest", dispenser=dispenser, most=limit)
+    rows = await tx.rows("contact_changes.latest", dispenser=dispenser, limit=limit)
     return [_read_change(row) for row in rows]
 
 

@@ -26,7 +26,7 @@ class Version:
     """What one message reported about a record."""
 
     status: Status
-    said_at: str
+    reported_at: str
     """The time at which the sender created the transaction."""
     seq: int
     """The sequence number of the message."""
@@ -38,12 +38,12 @@ class Version:
     @property
     def order(self) -> tuple[str, int, int]:
         """Return the sort key: the time of the transaction (from the file's header), the message, and the row number."""
-        return self.said_at, self.seq, self.no
+        return self.reported_at, self.seq, self.no
 
     @property
     def said(self) -> MessageStamp:
         """Return the time and the sequence number of the message."""
-        return MessageStamp(self.said_at, self.seq)
+        return MessageStamp(self.reported_at, self.seq)
 
 
 class VersionResult(NamedTuple):
@@ -71,7 +71,7 @@ class RecordState:
 
     def after(self, version: Version) -> RecordState:
         """Return the state after one more version. A new record is a duplicate of an active one, unless that is imported."""
-        if version.status == "new" and self.version and self.is_active and not is_imported(self.version.said_at):
+        if version.status == "new" and self.version and self.is_active and not is_imported(self.version.reported_at):
             return RecordState(self.version, version.said)
         return RecordState(version)
 

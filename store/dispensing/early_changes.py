@@ -44,7 +44,7 @@ async def _move_changes(
         await batch.place(batch.records[target], change, by_seq=recovered.seq)
     if len(changes) == len(versions):
         # Nothing is left under the source. The void takes it off reports, and the flag keeps that void out of exports.
-        batch.void(batch.records[source], MessageStamp(changes[-1].said_at, recovered.seq))
+        batch.void(batch.records[source], MessageStamp(changes[-1].reported_at, recovered.seq))
         batch.mark_moved(batch.records[source])
     await batch.save()
 
@@ -55,7 +55,7 @@ def _select_movable_changes(versions: Sequence[Version], recovered: MessageStamp
     If the first is older than the recovered record, the key was in use without that record, and keeps all its changes.
     """
     changes = list(takewhile(lambda version: version.status != "new", versions))
-    return changes if changes and changes[0].said_at >= recovered.at else []
+    return changes if changes and changes[0].reported_at >= recovered.at else []
 
 
 async def _load_version_rows(tx: Transaction, key: FillKey) -> Sequence[Row]:

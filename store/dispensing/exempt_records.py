@@ -54,7 +54,7 @@ async def page_active(tx: Transaction, number: str) -> AsyncIterator[Sequence[Ro
 
 
 async def _find_page_end(tx: Transaction, number: str, after: str) -> str:
-    (row,) = await tx.rows("exempt_records.page_end", dispenser=number, after=after, most=_PAGE_RECORDS)
+    (row,) = await tx.rows("exempt_records.page_end", dispenser=number, after=after, limit=_PAGE_RECORDS)
     return row["prescription_number"] or ""
 
 

@@ -56,7 +56,7 @@ class StoredFill:
     quantity: str
     state: str
     original: str
-    said_at: str
+    reported_at: str
     confirmed_at: str
 
 
@@ -158,7 +158,9 @@ async def load_stored_fills(
     keys = {(number, record.prescription_number, record.filled_on) for record in records for number in numbers}
     fills = defaultdict(list)
     for row in await tx.rows("failed_files.stored_fills", fills=json.dumps(list(keys))):
-        fills[row["prescription_number"], row["filled_on"]].append(build_from_row(StoredFill, row))
+        fills[row["prescription_number"], row["filled_on"]].append(
+            build_from_row(StoredFill, row, reported_at=row["said_at"])
+        )
     return fills
 
 

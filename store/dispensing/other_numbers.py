@@ -74,7 +74,7 @@ async def replace_twins(tx: Transaction, contents: Sequence[Content], *, now: da
     await batch.load((twin_key for twins in twins_by_key.values() for twin_key in twins), seq=seq)
     rows_to_store = []
     for content in contents:
-        this_message = MessageStamp(content.said_at, seq)
+        this_message = MessageStamp(content.reported_at, seq)
         twins = twins_by_key.get(content.identity, {})
         if all(_supersedes(this_message, twin) for twin in twins.values()):
             rows_to_store.append(content)

@@ -114,9 +114,9 @@ class RecordBatch:
         seqs = {seq}
         for row in await self._tx.rows("dispensations.current", identities=json.dumps(missing_keys)):
             values = tuple(row)
-            state, basis, revision, said_at, said_seq, confirmed_at, confirmed_seq = values[_CONTENT_END:]
+            state, basis, revision, reported_at, said_seq, confirmed_at, confirmed_seq = values[_CONTENT_END:]
             key = _read_key(values)
-            said, confirmed = MessageStamp(said_at, said_seq), MessageStamp(confirmed_at, confirmed_seq)
+            said, confirmed = MessageStamp(reported_at, said_seq), MessageStamp(confirmed_at, confirmed_seq)
             record = StoredRecord(key, _read_content(values), state == "active", basis, said, revision, confirmed)
             self.records[key] = record
             seqs.add(record.last_message.seq)
@@ -131,9 +131,9 @@ class RecordBatch:
         seqs = {said.seq for record in missing.values() for said in (record.said, record.last_message)}
         for row in await self._tx.rows("dispensations.earlier_versions", identities=json.dumps(list(missing))):
             values = tuple(row)
-            status, said_at, seq, row_number = values[_CONTENT_END:]
+            status, reported_at, seq, row_number = values[_CONTENT_END:]
             self._stored_versions[_read_key(values)].append(
-                Version(status, said_at, seq, _read_content(values), row_number)
+                Version(status, reported_at, seq, _read_content(values), row_number)
             )
             seqs.add(seq)
         await self._load_receipts(seqs)
@@ -257,12 +257,14 @@ class RecordBatch:
 
     def _add_version(self, key: RecordKey, version: Version, *, by_seq: int, revision: int = 0) -> None:
         """Add a version to the history. Its ``revision`` is 0 if it is not the current one."""
-        status, said_at, seq = version.status, version.said_at, version.seq
+        status, reported_at, seq = version.status, version.reported_at, version.seq
         row_number = _FIRST_UNSAVED_ROW + len(self._unsaved.version_rows)
-        self._unsaved.versions.setdefault(key, []).append(Version(status, said_at, seq, version.content, row_number))
+        self._unsaved.versions.setdefault(key, []).append(
+            Version(status, reported_at, seq, version.content, row_number)
+        )
         state = "voided" if status == "void" else "active"
         is_counted = 1  # The audit trail counts this row. Earlier releases added versions that it did not count.
-        details = (revision, state, status, said_at, seq, by_seq, self._superseded_at, is_counted)
+        details = (revision, state, status, reported_at, seq, by_seq, self._superseded_at, is_counted)
         self._unsaved.version_rows.append((*key, *_get_version_values(version.content), *details))
 
     async def save(self) -> None:

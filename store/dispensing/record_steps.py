@@ -234,4 +234,4 @@ def _remove_late_flag(version: Version) -> Version:
     """Remove the flag ``late`` from a revision. Only the first version decides whether a record was late (rule 40)."""
     if version.content["marks"] != "late":
         return version
-    return Version(version.status, version.said_at, version.seq, {**version.content, "marks": ""})
+    return Version(version.status, version.reported_at, version.seq, {**version.content, "marks": ""})

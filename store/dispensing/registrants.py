@@ -32,14 +32,14 @@ class _Version(NamedTuple):
     """A pharmacy's contact details at one time."""
 
     registrant: Registrant
-    said_at: str
+    reported_at: str
     """When the sender created the submission. The time of an imported extract is moved back, as ``extracts.py`` explains."""
 
     def replaces(self, stored: _Version) -> bool:
         if self.registrant != stored.registrant:
-            return stored.said_at <= self.said_at
+            return stored.reported_at <= self.reported_at
         # Imported details get the newer time even if they are equal. Otherwise an import dated in between would replace them.
-        return is_imported(stored.said_at) and stored.said_at < self.said_at
+        return is_imported(stored.reported_at) and stored.reported_at < self.reported_at
 
 
 def read_registrant(pha: Sequence[str]) -> Registrant:
@@ -76,19 +76,21 @@ async def update_registrants(
     """
     # Details without a name and a phone number are ignored.
     reported = [
-        (registrant, said_at, seq) for registrant, said_at, seq in versions if registrant.name or registrant.phone
+        (registrant, reported_at, seq)
+        for registrant, reported_at, seq in versions
+        if registrant.name or registrant.phone
     ]
     stored = await _load_versions(tx, {registrant.number for registrant, _, _ in reported}) if reported else {}
     changed = {}
-    for registrant, said_at, seq in reported:
+    for registrant, reported_at, seq in reported:
         number = registrant.number
         earlier = stored.get(number)
-        version = _Version(registrant, said_at)
+        version = _Version(registrant, reported_at)
         if earlier is not None and number in zero_reporters:
-            version = _Version(_keep_omitted_details(registrant, earlier.registrant), said_at)
+            version = _Version(_keep_omitted_details(registrant, earlier.registrant), reported_at)
         if earlier is None or version.replaces(earlier):
             stored[number] = version
-            changed[number] = (*version.registrant, said_at, seq)
+            changed[number] = (*version.registrant, reported_at, seq)
     if changed:
         # This upsert replaces the stored details, unless those are newer.
         await tx.insert_all("registrants.put", sorted(changed.values()))

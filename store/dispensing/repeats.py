@@ -42,7 +42,7 @@ class RecordVersion(NamedTuple):
         is_first: Whether its key had no earlier version.
     """
 
-    said_at: str = ""
+    reported_at: str = ""
     is_revision: bool = False
     is_first: bool = True
 
@@ -54,7 +54,7 @@ class RecordVersion(NamedTuple):
     @property
     def order(self) -> tuple[str, bool]:
         """The sort key, oldest first. Within one transaction, a revision that introduced its key is the newest."""
-        return self.said_at, self.is_unmatched
+        return self.reported_at, self.is_unmatched
 
     def revises(self, other: RecordVersion) -> bool:
         """Return whether this is a revision that was made after another record."""

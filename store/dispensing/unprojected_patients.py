@@ -45,7 +45,7 @@ async def add(tx: Transaction, packed: PackedRows, *, seq: int) -> None:
 
 async def load_message_seqs(tx: Transaction, *, limit: int) -> list[int]:
     """Return the sequence numbers of the messages that have patients in this table, oldest first."""
-    return [row["seq"] for row in await tx.rows("unread.messages", most=limit)]
+    return [row["seq"] for row in await tx.rows("unread.messages", limit=limit)]
 
 
 async def load_deletable_rows(tx: Transaction, *, after: int, upto: int) -> list[tuple[int, int]]:

@@ -50,7 +50,7 @@ async def load_progress(tx: Transaction) -> Progress:
 async def find_oldest_range(tx: Transaction, progress: Progress, *, limit: int) -> OldestRange:
     """Return the oldest unread messages that have at most ``limit`` records together."""
     first_omitted_seq = progress.unkeyed_seq or progress.late_seq
-    overflow = await tx.row("stream.page_end", after=progress.passed_seq, upto=progress.newest_seq, most=limit)
+    overflow = await tx.row("stream.page_end", after=progress.passed_seq, upto=progress.newest_seq, limit=limit)
     if not overflow:
         return OldestRange(progress.passed_seq, progress.newest_seq, first_omitted_seq)
     return OldestRange(progress.passed_seq, overflow["seq"] - 1, first_omitted_seq or overflow["seq"])

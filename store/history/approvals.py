@@ -65,11 +65,11 @@ async def load_decided(
             return []
         position = {"decided_at": last_listed["decided_at"], "no": before_no}
     if case_number:
-        rows = await tx.rows("approvals.decided_of_case", case_number=case_number, **position, most=limit)
+        rows = await tx.rows("approvals.decided_of_case", case_number=case_number, **position, limit=limit)
     elif account_id:
-        rows = await tx.rows("approvals.decided_of_investigator", account_id=account_id, **position, most=limit)
+        rows = await tx.rows("approvals.decided_of_investigator", account_id=account_id, **position, limit=limit)
     else:
-        rows = await tx.rows("approvals.decided", **position, most=limit)
+        rows = await tx.rows("approvals.decided", **position, limit=limit)
     return [request_from_row(row) for row in rows]
 
 

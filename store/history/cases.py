@@ -31,4 +31,4 @@ async def close_for_user(tx: Transaction, case: Case, *, closed_on: date, closed
 
 async def list_for_administrators(tx: Transaction, account_id: str, *, limit: int) -> Sequence[Row]:
     """Return an account's open cases, and then those that an administrator closed, each group newest first."""
-    return await tx.rows("cases.for_administrators", account_id=account_id, most=limit)
+    return await tx.rows("cases.for_administrators", account_id=account_id, limit=limit)

@@ -58,7 +58,7 @@ async def load_by_patient_keys(
         to_month=to_month_number(to_on.isoformat()),
         from_on=from_on.isoformat(),
         to_on=to_on.isoformat(),
-        most=limit,
+        limit=limit,
     )
 
 
@@ -87,7 +87,7 @@ async def load_by_dispenser(
 ) -> FillSearchResult:
     """Return the newest active records of a pharmacy that were filled between two days."""
     period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
-    rows = await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, most=limit)
+    rows = await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, limit=limit)
     return FillSearchResult(sort_newest_first(rows), complete_to=None)
 
 
@@ -162,7 +162,7 @@ async def load_all_patients(tx: Transaction, scope: UnprojectedScope) -> set[Rep
 
 
 async def _has_more_records(tx: Transaction, spans_json: str, *, limit: int) -> bool:
-    return await tx.row("unread.beyond", spans=spans_json, most=limit) is not None
+    return await tx.row("unread.beyond", spans=spans_json, limit=limit) is not None
 
 
 async def find_unprojected_scope(tx: Transaction, *, attempts: int = 3) -> UnprojectedScope:

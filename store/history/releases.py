@@ -39,7 +39,7 @@ async def insert(tx: Transaction, release: Release, patient_ids: Iterable[str], 
 
 async def load_by_patient_keys(tx: Transaction, keys: Collection[str], *, limit: int) -> Sequence[Row]:
     """Return the logged releases of the patients with these keys, newest first."""
-    return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), most=limit)
+    return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), limit=limit)
 
 
 async def patients(tx: Transaction, request_id: str) -> Sequence[str]:

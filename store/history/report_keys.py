@@ -29,7 +29,7 @@ async def reports(tx: Transaction) -> dict[str, int]:
 async def oldest_reports(tx: Transaction, key_id: str, *, limit: int) -> list[ReportCopy]:
     """Return the oldest stored reports of a key."""
     return [
-        build_from_row(ReportCopy, row) for row in await tx.rows("key_uses.oldest_reports", key_id=key_id, most=limit)
+        build_from_row(ReportCopy, row) for row in await tx.rows("key_uses.oldest_reports", key_id=key_id, limit=limit)
     ]
 
 

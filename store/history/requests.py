@@ -213,7 +213,7 @@ async def load_page(tx: Transaction, account_id: str, *, before: int, limit: int
     An empty ``account_id`` selects everybody's. ``before`` is the last row number of the previous page.
     """
     query = "history.of_user" if account_id else "history.of_all"
-    rows = await tx.rows(query, account_id=account_id, before=before, most=limit)
+    rows = await tx.rows(query, account_id=account_id, before=before, limit=limit)
     return [request_from_row(row) for row in rows]
 
 
@@ -282,7 +282,7 @@ async def page_requests(
 
 async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
     """Return how many requests were made since a time. Counting stops at the limit."""
-    return await read_count(tx, "history.count_since", since=since, most=limit)
+    return await read_count(tx, "history.count_since", since=since, limit=limit)
 
 
 async def count_recent_searches(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:

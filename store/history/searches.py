@@ -93,7 +93,7 @@ async def by_user(tx: Transaction, account_id: str, span: Span, *, limit: int) -
     """Return the newest entries by a user and by that user's delegates: all of them, or at least ``limit``."""
 
     async def read(step: Span) -> list[Search]:
-        return await _run_queries(tx, _USER_STATEMENTS, step, account_id=account_id, most=limit)
+        return await _run_queries(tx, _USER_STATEMENTS, step, account_id=account_id, limit=limit)
 
     user = {"account_id": account_id}
     start_queries = [_StartQuery("searches.start_by", user), _StartQuery("searches.start_of_releases_by", user)]
@@ -104,12 +104,12 @@ async def by_operator(tx: Transaction, operator_id: str, span: Span, *, limit: i
     """Return the newest entries that an operator made under users' accounts: all of them, or at least ``limit``."""
     found: list[Search] = []
     while len(found) < limit:
-        parameters = collect_parameters("query_origins.by_operator", span, operator_id=operator_id, most=_STEP_MIN)
+        parameters = collect_parameters("query_origins.by_operator", span, operator_id=operator_id, limit=_STEP_MIN)
         queries = await tx.rows("query_origins.by_operator", **parameters)
         for query in queries:
             asked_at, seq = parse_timestamp(query["asked_at"]), query["seq"]
             moment = Span(from_at=asked_at, to_at=asked_at, before_seq=seq + 1)
-            entries = await _run_queries(tx, _USER_STATEMENTS, moment, account_id=query["account_id"], most=limit)
+            entries = await _run_queries(tx, _USER_STATEMENTS, moment, account_id=query["account_id"], limit=limit)
             found += [entry for entry in entries if entry.seq == seq]
             span = span._replace(to_at=asked_at, before_seq=seq)
         if len(queries) < _STEP_MIN:
@@ -158,7 +158,7 @@ async def _find_step(tx: Transaction, span: Span, start_queries: Sequence[_Start
     """Return the newest part of a period that has enough entries, or None if the whole period must be read."""
     step = None
     for query in start_queries:  # Each query can only shorten the step.
-        parameters = collect_parameters(query.statement, step or span, most=wanted, **query.values)
+        parameters = collect_parameters(query.statement, step or span, limit=wanted, **query.values)
         if start := await tx.row(query.statement, **parameters):
             step = span._replace(from_at=parse_timestamp(start["asked_at"]))
     return step

@@ -70,7 +70,7 @@ async def insert(tx: Transaction, view: View, patients: Iterable[tuple[str, str]
 
 async def load_staff_views(tx: Transaction, key: str, *, limit: int) -> Sequence[Row]:
     """Return the views of a patient key by administrators and operators, newest first."""
-    return await tx.rows("views.by_staff", key=key, most=limit)
+    return await tx.rows("views.by_staff", key=key, limit=limit)
 
 
 async def iter_staff_searches(tx: Transaction, from_at: datetime, to_at: datetime) -> AsyncIterator[NameSearch]:

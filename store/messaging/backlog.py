@@ -152,7 +152,7 @@ async def lease(
     A turn has at most ``limit`` messages. ``to_local_date`` converts a time to the program's local date.
     """
     await tx.run("backlog.serve", queue=queue, sender=sender)  # Moves the sender to the end of the rotation.
-    waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, most=limit)
+    waiting_rows = await tx.rows("backlog.line", queue=queue, sender=sender, limit=limit)
     if not waiting_rows or not await _can_lease(tx, waiting_rows[0], now):
         return None
     rows = _select_turn(waiting_rows, to_local_date)

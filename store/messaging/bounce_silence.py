@@ -39,7 +39,7 @@ async def find_last_failure(tx: Transaction) -> LastFailure | None:
 
 async def find_sending_period(tx: Transaction, since: datetime, count: int) -> tuple[datetime, datetime] | None:
     """Return when a mail server accepted the first and the last of the next ``count`` emails, or None if it got fewer."""
-    (row,) = await tx.rows("bounce_silence.sent", since=format_db_timestamp(since), most=count)
+    (row,) = await tx.rows("bounce_silence.sent", since=format_db_timestamp(since), limit=count)
     return (parse_timestamp(row["first_at"]), parse_timestamp(row["last_at"])) if row["count"] == count else None
 
 

@@ -89,7 +89,7 @@ async def put(
 async def list_matching(tx: Transaction, criteria: Filter, *, limit: int = 200, after: int = 0) -> Sequence[Row]:
     """Return the dead letters that match a filter and follow the row number ``after``, oldest first, without their bodies."""
     return await tx.rows(
-        "dead_letters.listed", **collect_parameters("dead_letters.listed", criteria, most=limit, after=after)
+        "dead_letters.listed", **collect_parameters("dead_letters.listed", criteria, limit=limit, after=after)
     )
 
 
@@ -100,7 +100,7 @@ async def numbers_of_cause(tx: Transaction, cause: str, *, upto: int = 1 << 62) 
 
 async def newest_of_cause(tx: Transaction, cause: str, *, limit: int) -> Sequence[Row]:
     """Return the newest open dead letters of a cause, without their bodies."""
-    return await tx.rows("dead_letters.newest_of_cause", cause=cause, most=limit)
+    return await tx.rows("dead_letters.newest_of_cause", cause=cause, limit=limit)
 
 
 async def count_outcomes(tx: Transaction, cause: str) -> dict[str, int]:

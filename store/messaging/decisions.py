@@ -104,7 +104,7 @@ async def put_command(tx: Transaction, severities: Mapping[Subject, int], comman
 
 async def is_stored(tx: Transaction, subject: Subject, seq: int) -> bool:
     """Return whether a decision on the subject is stored under this inbox number."""
-    row = await tx.row("decisions.since", after=seq - 1, most=1, **subject._asdict())
+    row = await tx.row("decisions.since", after=seq - 1, limit=1, **subject._asdict())
     return row is not None and row["seq"] == seq
 
 

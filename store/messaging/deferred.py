@@ -113,7 +113,7 @@ async def lease(
         "deferred.lease",
         now=format_db_timestamp(now),
         leased_until=format_db_timestamp(leased_until),
-        most=limit,
+        limit=limit,
         kinds=json.dumps(sorted(kinds.listed)),
         are_kinds_wanted=int(kinds.is_wanted),
     )

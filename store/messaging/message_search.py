@@ -118,7 +118,7 @@ async def _search_backlog(tx: Transaction, search: Search, *, before: int | None
         since=format_db_timestamp(search.since) if search.since else "",
         until=format_db_timestamp(search.until) if search.until else _END_OF_TIME,
         before=before or _AFTER_ALL_ROWS,
-        most=limit,
+        limit=limit,
     )
 
 
@@ -144,7 +144,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
             before_at=before_at,
             before_seq=before_seq,
             each=per_group,
-            most=limit + 1,
+            limit=limit + 1,
         )
 
     groups, is_cut_short = await _list_groups(tx, search)
@@ -162,7 +162,7 @@ async def is_sender(tx: Transaction, name: str) -> bool:
 
 async def senders(tx: Transaction, *, first: str = "", limit: int) -> list[str]:
     """Return the senders in the inbox in the order of their names, from ``first`` on."""
-    return [row["sender"] for row in await tx.rows("message_search.senders", first=first, most=limit)]
+    return [row["sender"] for row in await tx.rows("message_search.senders", first=first, limit=limit)]
 
 
 async def _list_groups(tx: Transaction, search: Search) -> tuple[list[_Group], bool]:
@@ -172,7 +172,7 @@ async def _list_groups(tx: Transaction, search: Search) -> tuple[list[_Group], b
     pairs = [(kind, state) for kind in names for state in states]
     if search.sender:
         return [(kind, state, search.sender) for kind, state in pairs], has_more_kinds
-    rows = await tx.rows("message_search.groups", pairs=json.dumps(pairs), most=GROUPS_MAX + 1)
+    rows = await tx.rows("message_search.groups", pairs=json.dumps(pairs), limit=GROUPS_MAX + 1)
     return [(row["kind"], row["state"], row["sender"]) for row in rows], has_more_kinds or len(rows) > GROUPS_MAX
 
 
@@ -180,7 +180,7 @@ async def _list_kinds(tx: Transaction, kind: str) -> tuple[list[str], bool]:
     """Return the kinds to search, and whether there are more. Kinds that senders made up never displace our own."""
     if kind not in ("", UNKNOWN_KIND):
         return [kind], False
-    stored = {row["kind"] for row in await tx.rows("message_search.kinds", most=KINDS_MAX + 1)}
+    stored = {row["kind"] for row in await tx.rows("message_search.kinds", limit=KINDS_MAX + 1)}
     has_more = len(stored) > KINDS_MAX
     if kind == UNKNOWN_KIND:
         return sorted(stored - kinds().keys()), has_more

@@ -30,4 +30,4 @@ async def get_or_create(tx: Transaction, sender: str, message_id: str, new: Seal
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sealings from before this time. Return how many."""
-    return await tx.run("sealings.forget", before=format_db_timestamp(before), most=page)
+    return await tx.run("sealings.forget", before=format_db_timestamp(before), limit=page)

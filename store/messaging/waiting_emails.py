@@ -25,13 +25,13 @@ class WaitingEmail:
         return dict(json.loads(self.facts))
 
 
-async def find(tx: Transaction, name: str, recipient: str, *, occasion: str, now: datetime) -> WaitingEmail | None:
-    """Return a recipient's waiting email whose deduplication key begins with ``occasion``."""
+async def find(tx: Transaction, name: str, recipient: str, *, dedup_key: str, now: datetime) -> WaitingEmail | None:
+    """Return a recipient's waiting email whose deduplication key begins with ``dedup_key``."""
     row = await tx.row(
         "waiting_emails.find",
         name=name,
         destination=recipient,
-        key=f"{name}:{occasion}:%",
+        key=f"{name}:{dedup_key}:%",
         now=format_db_timestamp(now),
     )
     return None if row is None else WaitingEmail(row["no"], row["facts"])

@@ -248,7 +248,7 @@ async def list_missing_heads(tx: Transaction, expected: Sequence[ChainHead]) -> 
     """Return those of the heads whose rows were removed or replaced."""
     missing = []
     for head in expected:
-        rows = await tx.rows("audit.page", chain=head.chain, after=head.place - 1, most=1)
+        rows = await tx.rows("audit.page", chain=head.chain, after=head.place - 1, limit=1)
         if not any(row["place"] == head.place and row["hash"].startswith(head.hash) for row in rows):
             missing.append(head)
     return missing
@@ -278,7 +278,7 @@ async def verifies_any_row(tx: Transaction, key: bytes, first: KeyStart | ChainH
     last_hash = ""
     hasher = _build_hasher(key)
     # Start one row early, because each row's hash depends on the previous one. ``after`` is exclusive, hence the 2.
-    for row in await tx.rows("audit.page", chain=first.chain, after=first.place - 2, most=rows + 1):
+    for row in await tx.rows("audit.page", chain=first.chain, after=first.place - 2, limit=rows + 1):
         fields = [row[name] for name in _HASHED_FIELDS]
         is_in_range = first.place <= row["place"] < first.place + rows
         if is_in_range and row["hash"] == _chain_hash(last_hash, first.chain, row["place"], fields, hasher):
@@ -416,12 +416,12 @@ async def list_for_record(
     tx: Transaction, record: str, *, actor: str = "", since: str = "", limit: int = 1000
 ) -> Sequence[Row]:
     """Return the last acts on a record, of everyone or of one actor, oldest first."""
-    return (await tx.rows("audit.of_record", record=record, since=since, most=limit, **_identify(actor)))[::-1]
+    return (await tx.rows("audit.of_record", record=record, since=since, limit=limit, **_identify(actor)))[::-1]
 
 
 async def list_for_actor(tx: Transaction, actor: str, *, since: str = "", limit: int = 1000) -> Sequence[Row]:
     """Return the last acts of an actor, including those through a portal, oldest first."""
-    return (await tx.rows("audit.of_actor", since=since, most=limit, **_identify(actor)))[::-1]
+    return (await tx.rows("audit.of_actor", since=since, limit=limit, **_identify(actor)))[::-1]
 
 
 def _identify(actor: str) -> dict[str, str]:
@@ -431,7 +431,7 @@ def _identify(actor: str) -> dict[str, str]:
 
 async def list_recent(tx: Transaction, start: str, *, limit: int = 1000) -> Sequence[Row]:
     """Return the last acts since the given time, oldest first."""
-    return (await tx.rows("audit.since", since=start, most=limit))[::-1]
+    return (await tx.rows("audit.since", since=start, limit=limit))[::-1]
 
 
 async def record_operator_action(

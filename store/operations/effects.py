@@ -154,7 +154,7 @@ async def _count_audited_rows(tx: Transaction, table: str) -> int:
     count = 0
     last_no: int | None = 0
     while last_no is not None:
-        (page,) = await tx.rows("dispensations.counted_versions", after=last_no, most=_VERSIONS_PAGE)
+        (page,) = await tx.rows("dispensations.counted_versions", after=last_no, limit=_VERSIONS_PAGE)
         count += page["number"]
         last_no = page["last_no"]
     return count

@@ -66,9 +66,9 @@ async def trace(tx: Transaction, reference: str, *, limit: int = 20, zone: tzinf
     If there is none, return the newest messages about this ticket, registration, account, transaction number or file.
     """
     rows = await tx.rows("overview.messages", message_id=reference)
-    rows = rows or await tx.rows("overview.messages_about", reference=reference, most=limit)
+    rows = rows or await tx.rows("overview.messages_about", reference=reference, limit=limit)
     if not rows and reference != reference.upper():  # A ticket's number has a capital.
-        rows = await tx.rows("overview.messages_about", reference=reference.upper(), most=limit)
+        rows = await tx.rows("overview.messages_about", reference=reference.upper(), limit=limit)
     return tuple([await build_history(tx, row, zone) for row in rows])
 
 
@@ -102,7 +102,7 @@ async def get(tx: Transaction, seq: int) -> Row | None:
 
 async def newest(tx: Transaction, *, before: int = _AFTER_ALL_ROWS, limit: int) -> Sequence[Row]:
     """Return the newest messages before a number."""
-    return await tx.rows("overview.newest", before=before, most=limit)
+    return await tx.rows("overview.newest", before=before, limit=limit)
 
 
 async def build_history(tx: Transaction, message: Row, zone: tzinfo = UTC) -> MessageHistory:

@@ -70,12 +70,12 @@ async def delete_sent(tx: Transaction, before: datetime, *, page: int, now: date
 
 async def delete_refused(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages that were refused. Return how many."""
-    return await tx.run("retention.forget_refused", before=format_db_timestamp(before), most=page)
+    return await tx.run("retention.forget_refused", before=format_db_timestamp(before), limit=page)
 
 
 async def erase_reports(tx: Transaction, before: datetime, *, page: int) -> int:
     """Erase the content of the next old stored reports. Return how many. Their time and SHA-256 stay."""
-    return await tx.run("retention.erase_reports", before=format_db_timestamp(before), nothing=b"", most=page)
+    return await tx.run("retention.erase_reports", before=format_db_timestamp(before), nothing=b"", limit=page)
 
 
 async def count_deleted(tx: Transaction) -> dict[str, int]:
@@ -95,7 +95,7 @@ async def _next_span(
     after = 0 if cursor is None else int(cursor["upto"])
     recent_from = format_db_timestamp(before)
     recent_to = format_db_timestamp((now or await clocks.database_time(tx)) + _FUTURE_AFTER)
-    rows = await tx.rows(statement, after=after, most=page)
+    rows = await tx.rows(statement, after=after, limit=page)
     leading_rows = takewhile(lambda row: not recent_from <= row["made_at"] <= recent_to, rows)
     old_rows = [row for row in leading_rows if row["made_at"] < recent_from]
     if not old_rows:

@@ -48,7 +48,7 @@ async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) ->
 
 async def load_page(tx: Transaction, *, state: str, before: int, limit: int) -> Sequence[Row]:
     """Return a page of posted alerts without patient and text, newest first. An empty ``state`` selects all."""
-    return await tx.rows("alerts.listed", state=state, before=before, most=limit)
+    return await tx.rows("alerts.listed", state=state, before=before, limit=limit)
 
 
 async def list_patient_ids(tx: Transaction, alert_id: str) -> list[str]:

@@ -54,7 +54,7 @@ async def find_key_id(tx: Transaction, sha256: str) -> str | None:
 
 async def list_hashes(tx: Transaction, *, after: int) -> tuple[list[str], int | None]:
     """Return the hashes of some complete files, and the ``after`` for the next ones, which is None at the end."""
-    rows = await tx.rows("document_files.hashes", after=after, most=_HASHES_PER_PAGE)
+    rows = await tx.rows("document_files.hashes", after=after, limit=_HASHES_PER_PAGE)
     return [row["sha256"] for row in rows if row["is_last"]], rows[-1]["no"] if rows else None
 
 
@@ -75,7 +75,7 @@ async def count_by_key(tx: Transaction) -> dict[str, int]:
 
 async def list_oldest(tx: Transaction, key_id: str, *, limit: int) -> list[StoredPart]:
     """Return the oldest parts that a key encrypts."""
-    return [_build_part(row) for row in await tx.rows("document_files.oldest_of_key", key_id=key_id, most=limit)]
+    return [_build_part(row) for row in await tx.rows("document_files.oldest_of_key", key_id=key_id, limit=limit)]
 
 
 def _build_part(row: Row) -> StoredPart:

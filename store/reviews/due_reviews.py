@@ -70,7 +70,7 @@ async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, 
         after="",
         only="",
         state="",
-        most=_NO_LIMIT,
+        limit=_NO_LIMIT,
     )
     if not rows:
         return []

@@ -19,7 +19,7 @@ _NO_MARKS = 0
 
 async def load_batch_seqs(tx: Transaction, *, after: int, limit: int) -> list[int]:
     """Return the sequence numbers of the next batches."""
-    return [row["seq"] for row in await tx.rows("imported_history.batches", after=after, most=limit)]
+    return [row["seq"] for row in await tx.rows("imported_history.batches", after=after, limit=limit)]
 
 
 async def find_next_submission(tx: Transaction, *, first: int, upto: int) -> int | None:
@@ -41,7 +41,7 @@ async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:
 
 async def load_queued(tx: Transaction, *, limit: int) -> list[RecountMark]:
     """Return some of the patients whom an import has queued."""
-    return [RecountMark._make(row) for row in await tx.rows("imported_history.queued", most=limit)]
+    return [RecountMark._make(row) for row in await tx.rows("imported_history.queued", limit=limit)]
 
 
 async def load_queued_days(tx: Transaction, keys: Collection[str]) -> dict[str, str]:

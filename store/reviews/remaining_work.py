@@ -24,5 +24,5 @@ class RemainingWork:
 
 async def count_remaining_work(tx: Transaction, *, merges_automatically: bool, limit: int) -> RemainingWork:
     """Return the work of each stage. Each count stops at ``limit``."""
-    (row,) = await tx.rows("remaining_work.count", merges_automatically=int(merges_automatically), most=limit)
+    (row,) = await tx.rows("remaining_work.count", merges_automatically=int(merges_automatically), limit=limit)
     return build_from_row(RemainingWork, row)

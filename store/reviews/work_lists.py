@@ -17,7 +17,7 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
         after="",
         only=patient_id,
         state="open",
-        most=1,
+        limit=1,
     )
     return row is not None
 

@@ -10,7 +10,7 @@ SELECT alert_id, author_id, concern, state FROM patient_alerts WHERE alert_id = 
 -- name: listed
 -- Rule 28: Alerts in a state, newest first, without patient and text.
 SELECT no, alert_id, author_id, concern, state, posted_at, withdrawn_at, withdrawn_by FROM patient_alerts
-WHERE no < :before AND (:state = '' OR state = :state) ORDER BY no DESC LIMIT :most
+WHERE no < :before AND (:state = '' OR state = :state) ORDER BY no DESC LIMIT :limit
 
 -- name: whole
 SELECT no, alert_id, patient_key, part, author_id, concern, text, state, posted_at, withdrawn_at, withdrawn_by
@@ -24,7 +24,7 @@ WHERE alert_id = :alert_id AND state = 'posted'
 -- name: posted
 -- Rule 28: Alerts that were posted between two moments and are not withdrawn, without patient and text.
 SELECT no, alert_id, author_id, concern, state FROM patient_alerts
-WHERE state = 'posted' AND posted_at >= :from_at AND posted_at < :to_at AND no > :after ORDER BY no LIMIT :most
+WHERE state = 'posted' AND posted_at >= :from_at AND posted_at < :to_at AND no > :after ORDER BY no LIMIT :limit
 
 -- name: clinical_of
 -- The clinical alerts of these patients.
@@ -83,7 +83,7 @@ SELECT prescriber, noticed_on, count(*) FILTER (WHERE viewed_on < noticed_on) AS
 FROM clinical_alerts
 WHERE noticed_on >= :from_on AND noticed_on < :today AND (raised_on >= :raised_from OR continued_on >= :raised_from) AND is_quiet = 0
     AND (prescriber > :after_prescriber OR (prescriber = :after_prescriber AND noticed_on > :after_on))
-GROUP BY prescriber, noticed_on ORDER BY prescriber, noticed_on LIMIT :most
+GROUP BY prescriber, noticed_on ORDER BY prescriber, noticed_on LIMIT :limit
 
 -- name: of_keys sqlite
 -- Rule 28: The alerts about patients with these keys that are not withdrawn, newest first.
@@ -110,4 +110,4 @@ SELECT a.no, a.alert_id, a.author_id, (SELECT max(l.decided_at) FROM patient_lin
                 AND coalesce((SELECT patient_id FROM patient_aliases WHERE patient_key = l.patient_key), l.patient_key)
                     <> coalesce((SELECT patient_id FROM patient_aliases WHERE patient_key = l.from_patient_id), l.from_patient_id))
     ) AS parted_at
-FROM patient_alerts AS a WHERE a.state = 'posted' AND a.no > :after ORDER BY a.no LIMIT :most
+FROM patient_alerts AS a WHERE a.state = 'posted' AND a.no > :after ORDER BY a.no LIMIT :limit

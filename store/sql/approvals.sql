@@ -38,21 +38,21 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, ot
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
-ORDER BY decided_at DESC, no DESC LIMIT :most
+ORDER BY decided_at DESC, no DESC LIMIT :limit
 
 -- name: decided_of_case
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE upper(case_number) = upper(:case_number) AND decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
-ORDER BY decided_at DESC, no DESC LIMIT :most
+ORDER BY decided_at DESC, no DESC LIMIT :limit
 
 -- name: decided_of_investigator
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE requester_id = :account_id AND decided_at IS NOT NULL AND (decided_at, no) < (:decided_at, :no)
-ORDER BY decided_at DESC, no DESC LIMIT :most
+ORDER BY decided_at DESC, no DESC LIMIT :limit
 
 -- name: decided_at
 SELECT decided_at FROM history_requests WHERE no = :no

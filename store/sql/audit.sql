@@ -35,11 +35,11 @@ SELECT chain FROM audit WHERE chain > :after ORDER BY chain LIMIT 1
 -- name: page
 -- The rows of one chain in their order, page by page.
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit
-WHERE chain = :chain AND place > :after ORDER BY place LIMIT :most
+WHERE chain = :chain AND place > :after ORDER BY place LIMIT :limit
 
 -- name: changes
 -- What all messages and sweeps changed, page by page.
-SELECT no, changes FROM audit WHERE no > :after ORDER BY no LIMIT :most
+SELECT no, changes FROM audit WHERE no > :after ORDER BY no LIMIT :limit
 
 -- name: entry
 SELECT no, acted_at, actor, act, message_id, record FROM audit WHERE no = :no
@@ -51,7 +51,7 @@ WHERE record = :record AND record <> '' AND acted_at >= :since AND (:actor = '' 
     OR (:address <> '' AND (lower(on_behalf) = :address OR on_behalf IN (
         SELECT account_id FROM accounts WHERE email_key = :address
         UNION ALL SELECT registration_id FROM registrations WHERE email_key = :address))))
-ORDER BY acted_at DESC, no DESC LIMIT :most
+ORDER BY acted_at DESC, no DESC LIMIT :limit
 
 -- name: of_actor
 -- The acts of a broker user, an operator, a sweep, or a person whom a portal names.
@@ -60,8 +60,8 @@ WHERE acted_at >= :since AND (on_behalf = :actor OR actor = :actor
     OR (:address <> '' AND (lower(on_behalf) = :address OR on_behalf IN (
         SELECT account_id FROM accounts WHERE email_key = :address
         UNION ALL SELECT registration_id FROM registrations WHERE email_key = :address))))
-ORDER BY acted_at DESC, no DESC LIMIT :most
+ORDER BY acted_at DESC, no DESC LIMIT :limit
 
 -- name: since
 SELECT no, chain, place, acted_at, actor, on_behalf, act, outcome, message_id, record, changes, hash FROM audit
-WHERE acted_at >= :since ORDER BY acted_at DESC, no DESC LIMIT :most
+WHERE acted_at >= :since ORDER BY acted_at DESC, no DESC LIMIT :limit

@@ -36,7 +36,7 @@ ON CONFLICT (queue, sender) DO UPDATE SET turn = excluded.turn
 
 -- name: line
 SELECT no, sender, message_id, kind, properties, unpacked_bytes, received_at, attempts, leased_until FROM backlog
-WHERE queue = :queue AND sender = :sender ORDER BY no LIMIT :most
+WHERE queue = :queue AND sender = :sender ORDER BY no LIMIT :limit
 
 -- name: try_lock sqlite
 SELECT no FROM backlog WHERE no = :no

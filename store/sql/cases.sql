@@ -10,4 +10,4 @@ WHERE account_id = :account_id AND case_number = :case_number AND closed_on IS N
 -- An account's open cases, and then those that an administrator closed.
 SELECT case_number, opened_on, closed_on, nullif(closed_by, '') AS closed_by, nullif(closing_reason, '') AS closing_reason
 FROM cases WHERE account_id = :account_id AND (closed_on IS NULL OR closed_by <> '')
-ORDER BY closed_on IS NOT NULL, no DESC LIMIT :most
+ORDER BY closed_on IS NOT NULL, no DESC LIMIT :limit

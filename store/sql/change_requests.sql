@@ -13,7 +13,7 @@ FROM change_requests WHERE account_id = :account_id AND (state = 'open') IS TRUE
 -- name: open
 -- The newest first, page by page.
 SELECT no AS mark, change_id, account_id, what, value, state, asked_at, form, correction, started_by, reason, secret_hash, expires_at, confirmed_at
-FROM change_requests WHERE state = 'open' AND no < :after ORDER BY no DESC LIMIT :most
+FROM change_requests WHERE state = 'open' AND no < :after ORDER BY no DESC LIMIT :limit
 
 -- name: confirm
 UPDATE change_requests SET confirmed_at = :confirmed_at WHERE change_id = :change_id

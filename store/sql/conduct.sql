@@ -31,7 +31,7 @@ VALUES (:case_no, :revision, :act, :actor, :state, :agency, :agency_email, :text
 -- Cases without an outcome, oldest first, page by page.
 SELECT no, case_id, reference, what, state, revision, reported_at FROM conduct_cases
 WHERE state <> 'closed' AND (reported_at > :after_at OR (reported_at = :after_at AND no > :after_no))
-ORDER BY reported_at, no LIMIT :most
+ORDER BY reported_at, no LIMIT :limit
 
 -- name: closed_between
 SELECT reference, outcome FROM conduct_cases WHERE closed_at >= :since AND closed_at < :until ORDER BY closed_at

@@ -7,7 +7,7 @@ INSERT INTO contact_changes (dispenser, added, removed, changed_by, changed_at)
 VALUES (:dispenser, :added, :removed, :changed_by, :changed_at)
 
 -- name: latest
-SELECT added, removed, changed_by, changed_at FROM contact_changes WHERE dispenser = :dispenser ORDER BY no DESC LIMIT :most
+SELECT added, removed, changed_by, changed_at FROM contact_changes WHERE dispenser = :dispenser ORDER BY no DESC LIMIT :limit
 
 -- name: removed
 SELECT removed FROM contact_changes WHERE removed <> '[]'

@@ -128,7 +128,7 @@ WHERE credentials.lapses_on <= :today AND credentials.lapses_on >= :after_date
         OR (credentials.no = :after_no AND held.account_id > :after_account))))
     AND NOT EXISTS (SELECT 1 FROM suspensions WHERE suspensions.account_id = held.account_id
         AND suspensions.cause = 'credential:' || held.credential AND suspensions.ended_at IS NULL)
-ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :most
+ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :limit
 
 -- name: told_by
 -- The accounts whose credentials one message changed, page by page.
@@ -140,7 +140,7 @@ JOIN held_credentials AS held
 JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
 WHERE credentials.seq = :seq
     AND (credentials.no > :after_no OR (credentials.no = :after_no AND held.account_id > :after_account))
-ORDER BY credentials.no, held.account_id LIMIT :most
+ORDER BY credentials.no, held.account_id LIMIT :limit
 
 -- name: lapsing_on
 -- Rule 21: Who gets a warning: the holders of credentials that end on a day, page by page.
@@ -152,7 +152,7 @@ JOIN held_credentials AS held
 JOIN accounts ON accounts.account_id = held.account_id AND accounts.state IN ('active', 'suspended')
 WHERE credentials.lapses_on = :lapses_on
     AND (credentials.no > :after_no OR (credentials.no = :after_no AND held.account_id > :after_account))
-ORDER BY credentials.no, held.account_id LIMIT :most
+ORDER BY credentials.no, held.account_id LIMIT :limit
 
 -- name: unregistered
 -- Rule 5: Holders of a valid CSP registration without an account or an open registration, page by page.
@@ -166,7 +166,7 @@ WHERE credential = 'csp' AND (lapses_on > :today OR status = 'active_in_renewal'
     AND NOT EXISTS (SELECT 1 FROM registrations
         WHERE registrations.email_key = credentials.holder_email_key AND registrations.state NOT IN
         ('approved', 'rejected', 'withdrawn', 'expired'))
-ORDER BY number_key LIMIT :most
+ORDER BY number_key LIMIT :limit
 
 -- name: applied_for
 -- The CSP numbers on open registrations, as the applicants wrote them.
@@ -192,7 +192,7 @@ SELECT no, account_id, cause, (
 FROM suspensions
 WHERE ended_at IS NULL AND cause LIKE 'credential:%' AND since_at >= :moment AND no > :after_no
     AND (SELECT state FROM accounts WHERE accounts.account_id = suspensions.account_id) = 'suspended'
-ORDER BY no LIMIT :most
+ORDER BY no LIMIT :limit
 
 -- name: holdings
 SELECT held.account_id, accounts.state, accounts.role, held.scope, (SELECT c.as_of FROM credentials AS c

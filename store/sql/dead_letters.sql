@@ -12,7 +12,7 @@ SELECT no, seq, kind, sender, message_id, origin, code, field, text, attempts, d
 FROM dead_letters
 WHERE (:state = '' OR state = :state) AND (:kind = '' OR kind = :kind) AND (:code = '' OR code = :code)
     AND (:sender = '' OR sender = :sender) AND no > :after
-ORDER BY no LIMIT :most
+ORDER BY no LIMIT :limit
 
 -- name: one
 SELECT no, seq, kind, sender, message_id, properties, body, origin, code, field, text, faults, attempts, died_at, state,
@@ -65,7 +65,7 @@ SELECT no FROM dead_letters WHERE state = 'open' AND cause = :cause AND no <= :u
 
 -- name: newest_of_cause
 SELECT no, seq, kind, sender, died_at, attempts FROM dead_letters WHERE state = 'open' AND cause = :cause
-ORDER BY died_at DESC, no DESC LIMIT :most
+ORDER BY died_at DESC, no DESC LIMIT :limit
 
 -- name: outcomes_of_cause
 -- The replayed and discarded messages of a cause, by their current state. Old messages have left the inbox.

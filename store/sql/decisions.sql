@@ -24,7 +24,7 @@ SELECT coalesce(max(seq), 0) AS seq FROM inbox
 -- name: since
 -- The decisions on one subject, page by page.
 SELECT seq, severity, kind, message_id, sent_by FROM decisions
-WHERE topic = :topic AND record = :record AND item = :item AND seq > :after ORDER BY seq LIMIT :most
+WHERE topic = :topic AND record = :record AND item = :item AND seq > :after ORDER BY seq LIMIT :limit
 
 -- name: lock sqlite
 -- SQLite has one writer, so it needs no lock.

@@ -40,7 +40,7 @@ WHERE seq IN (
         AND (d.in_line = 0 OR d.gives_up_at <= :now OR NOT EXISTS (
             SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1))
         AND (d.kind IN (SELECT value FROM json_each(:kinds))) = (:are_kinds_wanted = 1)
-    ORDER BY d.due_at, d.seq LIMIT :most)
+    ORDER BY d.due_at, d.seq LIMIT :limit)
 RETURNING seq, kind, sender, message_id, properties, body, code, text, attempts, lost_turns, deferred_at, due_at, gives_up_at,
     waits_for, in_line, (SELECT received_at FROM inbox WHERE inbox.seq = deferred.seq) AS received_at
 
@@ -53,7 +53,7 @@ WHERE seq = ANY(ARRAY(
         AND (d.in_line = 0 OR d.gives_up_at <= :now OR NOT EXISTS (
             SELECT 1 FROM deferred e WHERE e.waits_for = d.waits_for AND e.seq < d.seq AND e.in_line = 1))
         AND (d.kind = ANY (ARRAY(SELECT jsonb_array_elements_text(CAST(:kinds AS jsonb))))) = (:are_kinds_wanted = 1)
-    ORDER BY d.due_at, d.seq LIMIT :most FOR UPDATE SKIP LOCKED))
+    ORDER BY d.due_at, d.seq LIMIT :limit FOR UPDATE SKIP LOCKED))
 RETURNING seq, kind, sender, message_id, properties, body, code, text, attempts, lost_turns, deferred_at, due_at, gives_up_at,
     waits_for, in_line, (SELECT received_at FROM inbox WHERE inbox.seq = deferred.seq) AS received_at
 

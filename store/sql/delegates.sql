@@ -22,7 +22,7 @@ WHERE delegate_id = :delegate_id AND supervisor_id = :supervisor_id AND state ||
 -- name: requests
 -- Rule 23: The requests that no supervisor has decided, oldest first, page by page.
 SELECT no, delegate_id, supervisor_id, asked_at FROM delegate_links
-WHERE state = 'asked' AND no > :after_no ORDER BY no LIMIT :most
+WHERE state = 'asked' AND no > :after_no ORDER BY no LIMIT :limit
 
 -- name: end_request
 -- Changes 0 rows if the request was decided or repeated since it was read.
@@ -90,4 +90,4 @@ WHERE delegate_links.state = 'approved' AND supervisors.account_id > :after_id
     AND NOT EXISTS (SELECT 1 FROM accounts AS d WHERE d.account_id = delegate_id AND (d.state IN ('revoked', 'deactivated')) IS TRUE)
 GROUP BY supervisors.account_id, supervisors.email, supervisors.first_name, supervisors.last_name, confirmed_at
 HAVING min(CASE WHEN confirmed_at > delegate_links.decided_at THEN confirmed_at ELSE delegate_links.decided_at END) < :before
-ORDER BY supervisors.account_id LIMIT :most
+ORDER BY supervisors.account_id LIMIT :limit

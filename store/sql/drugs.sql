@@ -24,7 +24,7 @@ SELECT ndc FROM drugs LIMIT 1
 -- All drugs by number, page by page. An empty schedule selects all.
 SELECT ndc, name, schedule, class, monitoring, for_animals, ingredient, strength, form,
     amounts, route, release, is_sedative, is_hidden, source, loaded_at FROM drugs
-WHERE ndc > :after AND (:schedule = '' OR schedule = :schedule) ORDER BY ndc LIMIT :most
+WHERE ndc > :after AND (:schedule = '' OR schedule = :schedule) ORDER BY ndc LIMIT :limit
 
 -- name: last_change
 SELECT changed_at FROM drug_changes

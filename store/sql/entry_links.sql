@@ -18,8 +18,8 @@ UPDATE entry_links SET state = 'used' WHERE link_id = :link_id AND state = 'open
 
 -- name: forget_before sqlite
 DELETE FROM entry_links WHERE link_id IN (
-    SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :most)
+    SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :limit)
 
 -- name: forget_before postgres
 DELETE FROM entry_links WHERE link_id = ANY (ARRAY(
-    SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :most))
+    SELECT link_id FROM entry_links WHERE requested_at < :moment ORDER BY requested_at LIMIT :limit))

@@ -13,7 +13,7 @@ UPDATE dispenser_exemptions SET is_shortened = 0, is_unchecked = 0, is_repair = 
 -- The prescription number at which a page of a dispenser's records ends. It is NULL after the last page.
 SELECT max(prescription_number) AS prescription_number FROM (
     SELECT prescription_number FROM dispensations WHERE dispenser = :dispenser AND prescription_number > :after
-    ORDER BY prescription_number LIMIT :most) AS page
+    ORDER BY prescription_number LIMIT :limit) AS page
 
 -- name: active
 SELECT {fill_key}, {fill_patient}, days_supply, product_id, ingredients, original, marks, seq FROM dispensations

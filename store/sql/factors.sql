@@ -20,7 +20,7 @@ SELECT key_id, count(*) AS number FROM second_factors GROUP BY key_id
 
 -- name: with_key
 SELECT account_id, key_id, seed, last_step, failures, recovery_hashes, added_at FROM second_factors
-WHERE key_id = :key_id AND account_id > :after ORDER BY account_id LIMIT :most
+WHERE key_id = :key_id AND account_id > :after ORDER BY account_id LIMIT :limit
 
 -- name: set_seed
 -- Changes 0 rows if the user replaced the factor in the meantime.

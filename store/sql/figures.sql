@@ -16,10 +16,10 @@ SELECT finished_on FROM quarter_mailings WHERE quarter = :quarter
 SELECT a.no, a.account_id, a.email, a.first_name, a.last_name, a.role,
     coalesce(nullif(a.specialty, ''), r.applicant ->> 'specialty', '') AS specialty
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
-WHERE a.state = 'active' AND a.no > :after ORDER BY a.no LIMIT :most
+WHERE a.state = 'active' AND a.no > :after ORDER BY a.no LIMIT :limit
 
 -- name: recipients postgres
 SELECT a.no, a.account_id, a.email, a.first_name, a.last_name, a.role,
     coalesce(nullif(a.specialty, ''), CAST(r.applicant AS jsonb) ->> 'specialty', '') AS specialty
 FROM accounts AS a JOIN registrations AS r ON r.registration_id = a.account_id
-WHERE a.state = 'active' AND a.no > :after ORDER BY a.no LIMIT :most
+WHERE a.state = 'active' AND a.no > :after ORDER BY a.no LIMIT :limit

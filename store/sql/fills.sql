@@ -4,7 +4,7 @@ SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on,
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE m.month >= :from_month AND m.month <= :to_month AND r.month = m.month AND r.patient_key = k.value
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND {d.fill_key = r.fill_key} AND d.state = 'active'
-LIMIT :most
+LIMIT :limit
 
 -- name: of_keys postgres
 SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
@@ -14,7 +14,7 @@ CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND pati
     AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
-LIMIT :most
+LIMIT :limit
 
 -- name: newest sqlite
 -- The newest active record of each written form under some patient keys. SQLite takes all columns from the row with the maximum.
@@ -91,4 +91,4 @@ WHERE d.state = 'active' AND r.filled_on >= :from_on AND r.filled_on <= :to_on
 SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at
 FROM dispensations AS d
 WHERE d.state || ' ' || d.dispenser = 'active ' || :dispenser AND d.filled_on >= :from_on AND d.filled_on <= :to_on
-ORDER BY d.filled_on DESC LIMIT (SELECT CAST(:most AS bigint))
+ORDER BY d.filled_on DESC LIMIT (SELECT CAST(:limit AS bigint))

@@ -68,7 +68,7 @@ WHERE request_id = :request_id AND state = 'received'
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
-FROM history_requests WHERE state IN ('received', 'approved') AND state = 'received' AND no > :after ORDER BY no LIMIT :most
+FROM history_requests WHERE state IN ('received', 'approved') AND state = 'received' AND no > :after ORDER BY no LIMIT :limit
 
 -- name: of_user
 -- Rule 114: A user's own requests and those of delegates for this user, newest first.
@@ -77,28 +77,28 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, ot
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE no IN (
     SELECT no FROM (
-        SELECT no FROM history_requests WHERE requester_id = :account_id AND no < :before ORDER BY no DESC LIMIT :most) AS own
+        SELECT no FROM history_requests WHERE requester_id = :account_id AND no < :before ORDER BY no DESC LIMIT :limit) AS own
     UNION ALL
     SELECT no FROM (
         SELECT no FROM history_requests WHERE on_behalf_of = :account_id AND on_behalf_of <> '' AND no < :before
-        ORDER BY no DESC LIMIT :most) AS delegated)
-ORDER BY no DESC LIMIT :most
+        ORDER BY no DESC LIMIT :limit) AS delegated)
+ORDER BY no DESC LIMIT :limit
 
 -- name: of_all
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
-FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :most
+FROM history_requests WHERE no < :before ORDER BY no DESC LIMIT :limit
 
 -- name: uncollected
 -- Approved requests whose last day has passed, page by page. SQLite uses the index only if its condition is repeated.
 SELECT no FROM history_requests
-WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after AND collect_until < :today ORDER BY no LIMIT :most
+WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after AND collect_until < :today ORDER BY no LIMIT :limit
 
 -- name: approved
 -- Rule 97: The approved requests whose reports have not been retrieved, page by page.
 SELECT no, request_id FROM history_requests
-WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after ORDER BY no LIMIT :most
+WHERE state IN ('received', 'approved') AND state = 'approved' AND no > :after ORDER BY no LIMIT :limit
 
 -- name: peek
 SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, other_names, animal, subject, identity_document, from_on, to_on,
@@ -119,10 +119,10 @@ SELECT no, request_id, requester_id, on_behalf_of, audience, state, criteria, ot
     case_number, reason, persons, patient_ids, asked_at, answered_at, decided_by, decided_at, collect_until, seq, is_required,
     decision_reason, take_back_reason, taken_back_at
 FROM history_requests WHERE asked_at >= :from_at AND asked_at < :to_at AND (asked_at > :from_at OR no > :after)
-ORDER BY asked_at, no LIMIT :most
+ORDER BY asked_at, no LIMIT :limit
 
 -- name: count_since
-SELECT count(*) AS number FROM (SELECT 1 FROM history_requests WHERE asked_at >= :since ORDER BY asked_at LIMIT :most) AS recent
+SELECT count(*) AS number FROM (SELECT 1 FROM history_requests WHERE asked_at >= :since ORDER BY asked_at LIMIT :limit) AS recent
 
 -- name: first_since
 -- The number of the first request since a moment.
@@ -132,4 +132,4 @@ SELECT no FROM history_requests WHERE asked_at >= :since ORDER BY asked_at, no L
 -- Rule 115: Requests of people who treat patients, with those whose fills they got, page by page.
 SELECT no, requester_id, on_behalf_of, patient_ids, is_required,
     (SELECT operator_id FROM query_origins WHERE seq = r.seq) AS operator_id FROM history_requests AS r
-WHERE no > :after AND audience = 'treating' AND patient_ids <> '[]' ORDER BY no LIMIT :most
+WHERE no > :after AND audience = 'treating' AND patient_ids <> '[]' ORDER BY no LIMIT :limit

@@ -1,10 +1,10 @@
 -- name: batches sqlite
 SELECT seq FROM inbox INDEXED BY inbox_imports WHERE kind IN ('import.fills', 'import.reviews', 'import.withdrawal') AND seq > :after
-ORDER BY seq LIMIT :most
+ORDER BY seq LIMIT :limit
 
 -- name: batches postgres
 SELECT seq FROM inbox WHERE kind IN ('import.fills', 'import.reviews', 'import.withdrawal') AND seq > :after
-ORDER BY seq LIMIT :most
+ORDER BY seq LIMIT :limit
 
 -- name: next_submission
 SELECT seq FROM inbox WHERE seq >= :first AND seq <= :upto AND kind LIKE 'dispensation.%' ORDER BY seq LIMIT 1
@@ -40,7 +40,7 @@ INSERT INTO stale_patients (patient_key, marks, since_on) VALUES (:patient_key, 
 ON CONFLICT (patient_key) DO UPDATE SET since_on = excluded.since_on WHERE excluded.since_on < stale_patients.since_on
 
 -- name: queued
-SELECT patient_key, marks, since_on FROM stale_patients WHERE marks = 0 AND since_on <> '' ORDER BY patient_key LIMIT :most
+SELECT patient_key, marks, since_on FROM stale_patients WHERE marks = 0 AND since_on <> '' ORDER BY patient_key LIMIT :limit
 
 -- name: queued_among sqlite
 SELECT patient_key, since_on FROM json_each(:keys) AS k CROSS JOIN stale_patients WHERE patient_key = k.value AND +marks = 0

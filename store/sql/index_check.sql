@@ -40,7 +40,7 @@ FROM patient_records AS r
 WHERE (r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill)
     > (:month, :patient_key, :filled_on, :dispenser, :prescription_number, :fill_number, :quantity, :partial_fill)
 ORDER BY r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill
-LIMIT :most
+LIMIT :limit
 
 -- name: fill
 SELECT {fill}, state FROM dispensations WHERE {fill_key = parameters}

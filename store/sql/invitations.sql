@@ -20,14 +20,14 @@ SELECT count(*) AS number FROM invitations WHERE invited_on = :invited_on
 SELECT a.account_id, a.email, a.first_name, a.last_name, i.per_day
 FROM invitations AS i JOIN accounts AS a ON a.account_id = i.account_id
 WHERE i.invited_on = '' AND i.per_day > 0 AND a.state = 'active' AND a.password_hash = ''
-ORDER BY i.no LIMIT :most
+ORDER BY i.no LIMIT :limit
 
 -- name: mark
 UPDATE invitations SET invited_on = :invited_on WHERE account_id = :account_id AND invited_on = '' AND per_day > 0
     AND EXISTS (SELECT 1 FROM accounts WHERE account_id = :account_id AND state = 'active' AND password_hash = '')
 
 -- name: in_line
-SELECT no, account_id FROM invitations WHERE invited_on = '' AND per_day > 0 AND no > :after ORDER BY no LIMIT :most
+SELECT no, account_id FROM invitations WHERE invited_on = '' AND per_day > 0 AND no > :after ORDER BY no LIMIT :limit
 
 -- name: forget_if_needless
 UPDATE invitations SET per_day = 0 WHERE account_id = :account_id AND invited_on = ''

@@ -27,7 +27,7 @@ WHERE (SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT 1) IS 
 -- name: take_changes
 -- With IN, PostgreSQL repeats the subquery for each row if the statistics say that the table is empty.
 DELETE FROM journal_changes WHERE no > :after
-    AND no <= (SELECT max(no) FROM (SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT :most) AS page)
+    AND no <= (SELECT max(no) FROM (SELECT no FROM journal_changes WHERE no > :after ORDER BY no LIMIT :limit) AS page)
 RETURNING no, change
 
 -- name: change_numbers sqlite

@@ -1,23 +1,23 @@
 -- name: reports
 -- How many stored reports of one page each key encrypts. An erased report has no key.
 SELECT key_id, count(*) AS number, max(no) AS last_no
-FROM (SELECT no, key_id FROM history_copies WHERE no > :after ORDER BY no LIMIT :most) AS page GROUP BY key_id
+FROM (SELECT no, key_id FROM history_copies WHERE no > :after ORDER BY no LIMIT :limit) AS page GROUP BY key_id
 
 -- name: oldest_reports
-SELECT request_id, made_at, key_id, content, sha256 FROM history_copies WHERE key_id = :key_id ORDER BY made_at LIMIT :most
+SELECT request_id, made_at, key_id, content, sha256 FROM history_copies WHERE key_id = :key_id ORDER BY made_at LIMIT :limit
 
 -- name: every_report
-SELECT no, request_id, made_at, key_id, content, sha256 FROM history_copies WHERE no > :after ORDER BY no LIMIT :most
+SELECT no, request_id, made_at, key_id, content, sha256 FROM history_copies WHERE no > :after ORDER BY no LIMIT :limit
 
 -- name: dead_letters
 -- The open dead letters without their bodies, page by page.
-SELECT no, kind, properties FROM dead_letters WHERE state = 'open' AND no > :after ORDER BY no LIMIT :most
+SELECT no, kind, properties FROM dead_letters WHERE state = 'open' AND no > :after ORDER BY no LIMIT :limit
 
 -- name: dead_letters_body
 SELECT body FROM dead_letters WHERE no = :no
 
 -- name: waiting_messages
-SELECT seq AS no, kind, properties FROM deferred WHERE seq > :after ORDER BY seq LIMIT :most
+SELECT seq AS no, kind, properties FROM deferred WHERE seq > :after ORDER BY seq LIMIT :limit
 
 -- name: waiting_messages_body
 SELECT body FROM deferred WHERE seq = :no

@@ -22,7 +22,7 @@ WHERE hold <> '' AND hold IN ('pending', 'held') AND (listed_on >= :since) IS TR
 SELECT count(*) AS number FROM credentials WHERE hold <> '' AND hold = 'pending' AND (ended_sanction <> '') IS TRUE
 
 -- name: keys
-SELECT no, match_key FROM credentials WHERE hold <> '' AND hold = :hold AND no > :after_no ORDER BY no LIMIT :most
+SELECT no, match_key FROM credentials WHERE hold <> '' AND hold = :hold AND no > :after_no ORDER BY no LIMIT :limit
 
 -- name: move
 UPDATE credentials SET hold = :new_hold

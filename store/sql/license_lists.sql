@@ -10,7 +10,7 @@ JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state = 'ac
     (SELECT value FROM json_each(:roles))) IS TRUE
 WHERE source <> 'message' AND (status = 'active_in_renewal' OR (status = 'active' AND listed_on < lapses_on))
     AND credentials.listed_on < :listed_before AND credentials.lapses_on <= :lapses_by
-ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :most OFFSET :skipped
+ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :limit OFFSET :skipped
 
 -- name: awaiting postgres
 SELECT held.account_id, credentials.lapses_on FROM credentials
@@ -20,7 +20,7 @@ JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state = 'ac
     (SELECT jsonb_array_elements_text(CAST(:roles AS jsonb)))) IS TRUE
 WHERE source <> 'message' AND (status = 'active_in_renewal' OR (status = 'active' AND listed_on < lapses_on))
     AND credentials.listed_on < :listed_before AND credentials.lapses_on <= :lapses_by
-ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :most OFFSET :skipped
+ORDER BY credentials.lapses_on, credentials.no, held.account_id LIMIT :limit OFFSET :skipped
 
 -- name: count_awaiting sqlite
 SELECT count(*) AS number FROM (SELECT 1 AS one FROM credentials
@@ -30,7 +30,7 @@ JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state = 'ac
     (SELECT value FROM json_each(:roles))) IS TRUE
 WHERE source <> 'message' AND (status = 'active_in_renewal' OR (status = 'active' AND listed_on < lapses_on))
     AND credentials.listed_on < :listed_before AND credentials.lapses_on <= :lapses_by
-LIMIT :most) AS awaiting
+LIMIT :limit) AS awaiting
 
 -- name: count_awaiting postgres
 SELECT count(*) AS number FROM (SELECT 1 AS one FROM credentials
@@ -40,7 +40,7 @@ JOIN accounts ON accounts.account_id = held.account_id AND (accounts.state = 'ac
     (SELECT jsonb_array_elements_text(CAST(:roles AS jsonb)))) IS TRUE
 WHERE source <> 'message' AND (status = 'active_in_renewal' OR (status = 'active' AND listed_on < lapses_on))
     AND credentials.listed_on < :listed_before AND credentials.lapses_on <= :lapses_by
-LIMIT :most) AS awaiting
+LIMIT :limit) AS awaiting
 
 -- name: count_suspended
 -- Accounts that are suspended for an expiration which no list has confirmed, as release 0.6.0 suspended them.
@@ -52,7 +52,7 @@ WHERE source <> 'message' AND (status = 'active_in_renewal' OR (status = 'active
     AND credentials.lapses_on > :lapses_after AND credentials.lapses_on <= :lapses_by
     AND EXISTS (SELECT 1 FROM suspensions WHERE suspensions.account_id = held.account_id
         AND suspensions.cause = 'credential:csp' AND suspensions.ended_at IS NULL)
-LIMIT :most) AS suspended
+LIMIT :limit) AS suspended
 
 -- name: count_active
 -- Active accounts by role. Unless since is empty, only those whose registration a list or message has reported since that day.

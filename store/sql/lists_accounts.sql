@@ -6,12 +6,12 @@ FROM accounts AS a WHERE a.account_id = :only AND a.no < :after
 -- name: all
 SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone, facility, job, employment, approved_at,
     password_expires_on
-FROM accounts WHERE no < :after ORDER BY no DESC LIMIT :most
+FROM accounts WHERE no < :after ORDER BY no DESC LIMIT :limit
 
 -- name: in_state
 SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone, facility, job, employment, approved_at,
     password_expires_on
-FROM accounts WHERE state = :state AND no < :after ORDER BY no DESC LIMIT :most
+FROM accounts WHERE state = :state AND no < :after ORDER BY no DESC LIMIT :limit
 
 -- name: unused
 -- Accounts whose last use was before a day, and those without any use that were approved before it.
@@ -19,7 +19,7 @@ SELECT no AS mark, account_id, email, role, state, first_name, last_name, phone,
     password_expires_on
 FROM accounts AS a WHERE no < :after AND CAST(:state AS TEXT) IN ('', state)
     AND coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before)
-ORDER BY no DESC LIMIT :most
+ORDER BY no DESC LIMIT :limit
 
 -- name: found sqlite
 -- Accounts with all the words in their address or name, also the name on the form, or with a number. The newest come first.
@@ -42,7 +42,7 @@ WHERE a.no < :after AND :state IN ('', a.state) AND (
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))
     AND (CAST(:unused_since AS TEXT) = '' OR
         coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before))
-ORDER BY a.no DESC LIMIT :most
+ORDER BY a.no DESC LIMIT :limit
 
 -- name: found postgres
 SELECT a.no AS mark, a.account_id, a.email, a.role, a.state, a.first_name, a.last_name, a.phone, a.facility, a.job, a.employment,
@@ -60,7 +60,7 @@ WHERE a.no < :after AND CAST(:state AS TEXT) IN ('', a.state) AND (
     OR a.account_id IN (SELECT account_id FROM further_dea_numbers WHERE is_removed = 0 AND number_key = :number))
     AND (CAST(:unused_since AS TEXT) = '' OR
         coalesce((SELECT used_on < :unused_since FROM last_uses WHERE account_id = a.account_id), a.approved_at < :approved_before))
-ORDER BY a.no DESC LIMIT :most
+ORDER BY a.no DESC LIMIT :limit
 
 -- name: standing
 SELECT (SELECT why FROM eligibility_reports WHERE account_id = :account_id AND state = 'open') AS in_question,
@@ -95,4 +95,4 @@ WHERE registration_id = :account_id
 
 -- name: changes
 SELECT what, ground, actor AS "by", reason, changed_at AS "at" FROM account_history
-WHERE account_id = :account_id ORDER BY no DESC LIMIT :most
+WHERE account_id = :account_id ORDER BY no DESC LIMIT :limit

@@ -9,7 +9,7 @@ FROM delegate_links AS l JOIN accounts AS s ON s.account_id = l.supervisor_id
     JOIN registrations AS r ON r.registration_id = l.delegate_id LEFT JOIN accounts AS d ON d.account_id = l.delegate_id
 WHERE (l.delegate_id = :owner OR l.supervisor_id = :owner) AND l.state IN ('asked', 'approved') AND l.no < :after
     AND CAST(:only AS TEXT) IN ('', l.delegate_id, l.supervisor_id)
-ORDER BY l.no DESC LIMIT :most
+ORDER BY l.no DESC LIMIT :limit
 
 -- name: ended
 SELECT l.no AS mark, l.state, l.asked_at, l.decided_at, l.delegate_id, l.supervisor_id, s.email AS supervisor_email,
@@ -19,4 +19,4 @@ FROM delegate_links AS l JOIN accounts AS s ON s.account_id = l.supervisor_id
     JOIN registrations AS r ON r.registration_id = l.delegate_id LEFT JOIN accounts AS d ON d.account_id = l.delegate_id
 WHERE (l.delegate_id = :owner OR l.supervisor_id = :owner) AND l.state IN ('refused', 'ended') AND l.no < :after
     AND CAST(:only AS TEXT) IN ('', l.delegate_id, l.supervisor_id)
-ORDER BY l.no DESC LIMIT :most
+ORDER BY l.no DESC LIMIT :limit

@@ -2,7 +2,7 @@
 -- Rules 70 to 75: The tickets of a requester, the latest first.
 SELECT no AS mark, no, ticket_id, number, category, state, requester_name, requester_email, requester_phone, subject, description, opened_at
 FROM tickets WHERE lower(requester_email) = :owner AND no < :after AND CAST(:only AS TEXT) IN ('', number)
-ORDER BY no DESC LIMIT :most
+ORDER BY no DESC LIMIT :limit
 
 -- name: open_tickets
 -- All open tickets, or only the critical and high ones, the oldest first.
@@ -10,14 +10,14 @@ SELECT opened_at || ' ' || number AS mark, no, ticket_id, number, category, stat
     subject, description, opened_at, assignee, escalated_to
 FROM tickets WHERE state = 'open' AND opened_at || ' ' || number > :after
     AND (CAST(:state AS TEXT) <> 'urgent' OR category IN ('critical', 'high'))
-ORDER BY mark LIMIT :most
+ORDER BY mark LIMIT :limit
 
 -- name: ended_tickets
 -- Resolved or closed tickets, the latest first.
 SELECT opened_at || ' ' || number AS mark, no, ticket_id, number, category, state, requester_name, requester_email, requester_phone,
     subject, description, opened_at, assignee, escalated_to
 FROM tickets WHERE state = :state AND state <> 'open' AND opened_at || ' ' || number < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
-ORDER BY mark DESC LIMIT :most
+ORDER BY mark DESC LIMIT :limit
 
 -- name: found_tickets
 -- The tickets in any state that have a number or belong to an address, the latest first.
@@ -28,7 +28,7 @@ FROM tickets WHERE no IN (
         UNION SELECT no FROM tickets WHERE lower(requester_email) = :search AND CAST(:only AS TEXT) = '')
     AND (CAST(:state AS TEXT) IN ('', state) OR (:state = 'urgent' AND state = 'open' AND category IN ('critical', 'high')))
     AND opened_at || ' ' || number < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
-ORDER BY mark DESC LIMIT :most
+ORDER BY mark DESC LIMIT :limit
 
 -- name: ticket_steps
 SELECT act, actor AS "by", target AS "to", category, text, acted_at AS "at" FROM ticket_history WHERE ticket_no = :no ORDER BY revision
@@ -43,7 +43,7 @@ SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, st
     (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
     reporter_name, reporter_email, text, reported_at, outcome, occasion
 FROM conduct_cases WHERE state <> 'closed' AND CAST(:state AS TEXT) IN ('', state) AND reported_at || ' ' || reference > :after
-ORDER BY mark LIMIT :most
+ORDER BY mark LIMIT :limit
 
 -- name: closed_cases
 -- Misconduct cases with an outcome, the latest first.
@@ -51,7 +51,7 @@ SELECT reported_at || ' ' || reference AS mark, no, case_id, reference, what, st
     (SELECT first_name || ' ' || last_name FROM accounts WHERE account_id = conduct_cases.account_id) AS account_name,
     reporter_name, reporter_email, text, reported_at, outcome, occasion
 FROM conduct_cases WHERE state = 'closed' AND reported_at || ' ' || reference < coalesce(nullif(CAST(:after AS TEXT), ''), '9999')
-ORDER BY mark DESC LIMIT :most
+ORDER BY mark DESC LIMIT :limit
 
 -- name: one_case
 -- A misconduct case in any state.

@@ -3,7 +3,7 @@
 SELECT no AS mark, case_number, opened_on, closed_on FROM cases
 WHERE account_id = :owner AND no < :after AND CAST(:only AS TEXT) IN ('', case_number)
     AND CAST(:state AS TEXT) IN ('', CASE WHEN closed_on IS NULL THEN 'open' ELSE 'closed' END)
-ORDER BY no DESC LIMIT :most
+ORDER BY no DESC LIMIT :limit
 
 -- name: agencies
 -- Rule 8: The present list of each agency, the latest first. The number of its first list is the agency's id.
@@ -13,7 +13,7 @@ FROM agency_lists AS l
 JOIN agency_lists AS f ON f.no = (SELECT min(no) FROM agency_lists WHERE agency_key = l.agency_key)
 WHERE l.no < :after AND l.no = (SELECT max(no) FROM agency_lists WHERE agency_key = l.agency_key)
     AND CAST(:only AS TEXT) IN ('', CAST(f.no AS TEXT)) AND l.agency_key LIKE :pattern ESCAPE '!'
-ORDER BY l.no DESC LIMIT :most
+ORDER BY l.no DESC LIMIT :limit
 
 -- name: members
 -- Rule 8: Everybody who is or was on an agency's list, with the open account of the address or else its latest registration.

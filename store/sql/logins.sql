@@ -28,11 +28,11 @@ DELETE FROM login_failures WHERE address_key IN (
     SELECT address_key FROM login_failures WHERE locked_until = '' AND failing_since < :moment
     UNION ALL
     SELECT address_key FROM login_failures WHERE locked_until > '' AND locked_until < :locked_before AND failing_since < :moment
-    LIMIT :most)
+    LIMIT :limit)
 
 -- name: forget_before postgres
 DELETE FROM login_failures WHERE address_key = ANY (ARRAY(
     SELECT address_key FROM login_failures WHERE locked_until = '' AND failing_since < :moment
     UNION ALL
     SELECT address_key FROM login_failures WHERE locked_until > '' AND locked_until < :locked_before AND failing_since < :moment
-    LIMIT :most))
+    LIMIT :limit))

@@ -2,7 +2,7 @@
 SELECT is_removed FROM publishers WHERE name = :name
 
 -- name: page
-SELECT name FROM publishers WHERE name > :after AND is_removed = 0 ORDER BY name LIMIT :most
+SELECT name FROM publishers WHERE name > :after AND is_removed = 0 ORDER BY name LIMIT :limit
 
 -- name: put
 INSERT INTO publishers (name, is_removed) VALUES (:name, :is_removed)

@@ -18,4 +18,4 @@ FROM {texts :request_ids}
 -- An operator's queries, newest first. searches.sql explains the period.
 SELECT seq, account_id, asked_at FROM query_origins
 WHERE operator_id = :operator_id AND operator_id <> '' AND asked_at >= :from_at AND (asked_at, seq) < (:to_at, :before_seq)
-ORDER BY asked_at DESC, seq DESC LIMIT (SELECT CAST(:most AS bigint))
+ORDER BY asked_at DESC, seq DESC LIMIT (SELECT CAST(:limit AS bigint))

@@ -49,20 +49,20 @@ WHERE registration_id = :registration_id AND revision = :revision AND decided_at
 SELECT no, registration_id, state_since FROM registrations
 WHERE decided_at IS NULL AND state NOT IN ('authorisation', 'administrator') AND state_since < :before
     AND (state_since > :after_since OR (state_since = :after_since AND no > :after_no))
-ORDER BY state_since, no LIMIT :most
+ORDER BY state_since, no LIMIT :limit
 
 -- name: waiting_on_programme
 -- Rule 11: Open registrations that wait for the programme, oldest first, page by page.
 SELECT no, registration_id, role, state, state_since FROM registrations
 WHERE decided_at IS NULL AND state IN ('authorisation', 'administrator')
     AND (state_since > :after_since OR (state_since = :after_since AND no > :after_no))
-ORDER BY state_since, no LIMIT :most
+ORDER BY state_since, no LIMIT :limit
 
 -- name: pending_on_list
 -- Rule 8: Open registrations of people who are or were on an agency's list, page by page.
 SELECT registrations.no, registration_id FROM registrations
 JOIN agency_persons ON agency_persons.email_key = registrations.email_key AND agency_key = :agency_key
-WHERE decided_at IS NULL AND registrations.no > :after_no ORDER BY registrations.no LIMIT :most
+WHERE decided_at IS NULL AND registrations.no > :after_no ORDER BY registrations.no LIMIT :limit
 
 -- name: store_replaced_identity
 UPDATE registrations SET replaced_identity = :replaced_identity WHERE registration_id = :registration_id

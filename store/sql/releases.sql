@@ -17,7 +17,7 @@ SELECT r.patient_id, r.seq, r.released_at, r.role, coalesce(a.first_name || ' ' 
     (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator, 1 AS is_report
 FROM json_each(:keys) AS k CROSS JOIN history_releases AS r LEFT JOIN accounts AS a ON a.account_id = r.account_id
     LEFT JOIN accounts AS s ON s.account_id = r.on_behalf_of
-WHERE r.patient_id >= k.value AND r.patient_id < k.value || 'g' ORDER BY r.released_at DESC, r.seq DESC LIMIT :most
+WHERE r.patient_id >= k.value AND r.patient_id < k.value || 'g' ORDER BY r.released_at DESC, r.seq DESC LIMIT :limit
 
 -- name: of_keys postgres
 -- With a plain join, the planner expects each key to match a ninth of the table, and scans it.
@@ -30,4 +30,4 @@ SELECT r.patient_id, r.seq, r.released_at, r.role,
     (SELECT operator FROM query_origins WHERE seq = r.seq) AS operator, 1 AS is_report
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM history_releases WHERE patient_id >= k.value AND patient_id < k.value || 'g' OFFSET 0) AS r
-ORDER BY r.released_at DESC, r.seq DESC LIMIT :most
+ORDER BY r.released_at DESC, r.seq DESC LIMIT :limit

@@ -24,11 +24,11 @@ UPDATE password_resets SET state = 'replaced' WHERE account_id = :account_id AND
 -- name: forget_before sqlite
 -- Deletes links that no longer matter.
 DELETE FROM password_resets WHERE no IN (SELECT no FROM password_resets
-    WHERE requested_at < :moment ORDER BY requested_at LIMIT :most)
+    WHERE requested_at < :moment ORDER BY requested_at LIMIT :limit)
 
 -- name: forget_before postgres
 DELETE FROM password_resets WHERE no = ANY (ARRAY(
-    SELECT no FROM password_resets WHERE requested_at < :moment ORDER BY requested_at LIMIT :most))
+    SELECT no FROM password_resets WHERE requested_at < :moment ORDER BY requested_at LIMIT :limit))
 
 -- name: replace_address_change
 UPDATE address_changes SET state = 'replaced' WHERE account_id = :account_id AND state = 'open'

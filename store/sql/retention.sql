@@ -10,7 +10,7 @@ INSERT INTO retention_marks (chore, upto) VALUES (:chore, :upto) ON CONFLICT (ch
 -- A dead letter may get its outcome months later, and must not hold up the rest.
 SELECT seq AS no, CASE WHEN EXISTS (SELECT 1 FROM dead_letters l WHERE l.seq = inbox.seq) THEN received_at
     ELSE coalesce(settled_at, received_at) END AS made_at FROM inbox
-WHERE seq > :after AND seq < (SELECT max(seq) FROM inbox) ORDER BY seq LIMIT :most
+WHERE seq > :after AND seq < (SELECT max(seq) FROM inbox) ORDER BY seq LIMIT :limit
 
 -- name: forget_messages
 -- Deletes messages with an outcome. These stay: messages with a dead letter, messages with something that was not sent yet,
@@ -35,7 +35,7 @@ SELECT state, CAST(sum(number) AS bigint) AS number FROM inbox_tally GROUP BY st
 -- name: outbox_page
 -- The next outgoing messages, whatever their age. The newest one is left out for the same reason.
 SELECT no, created_at AS made_at FROM outbox
-WHERE no > :after AND no < (SELECT max(no) FROM outbox) ORDER BY no LIMIT :most
+WHERE no > :after AND no < (SELECT max(no) FROM outbox) ORDER BY no LIMIT :limit
 
 -- name: forget_events
 -- Deletes events and answers that were sent.
@@ -48,17 +48,17 @@ UPDATE outbox SET facts = '{}' WHERE no > :after AND no <= :upto AND state = 'se
 -- name: forget_refused sqlite
 -- Deletes messages that were refused. Their answers still have the reason.
 DELETE FROM dead_letters WHERE no IN (
-    SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :most)
+    SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :limit)
 
 -- name: forget_refused postgres
 DELETE FROM dead_letters WHERE no = ANY (ARRAY(
-    SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :most))
+    SELECT no FROM dead_letters WHERE state = 'refused' AND died_at < :before ORDER BY died_at LIMIT :limit))
 
 -- name: erase_reports sqlite
 -- Erases the content of old stored reports. The row stays, because the audit trail names it.
 UPDATE history_copies SET key_id = '', content = :nothing WHERE no IN (
-    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :most)
+    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :limit)
 
 -- name: erase_reports postgres
 UPDATE history_copies SET key_id = '', content = :nothing WHERE no = ANY (ARRAY(
-    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :most))
+    SELECT no FROM history_copies WHERE key_id > '' AND made_at < :before ORDER BY made_at LIMIT :limit))

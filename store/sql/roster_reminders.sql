@@ -1,6 +1,6 @@
 -- name: page
 SELECT supervisor_id, reminders, last_on, is_listed, is_task, searches FROM roster_reminders
-WHERE supervisor_id > :after_id ORDER BY supervisor_id LIMIT :most
+WHERE supervisor_id > :after_id ORDER BY supervisor_id LIMIT :limit
 
 -- name: count_rosters
 SELECT count(DISTINCT supervisor_id) AS number FROM delegate_links WHERE state = 'approved'
@@ -34,7 +34,7 @@ SELECT supervisor_id, reminders, last_on, is_listed, is_task, searches FROM rost
 WHERE is_listed = 1 AND is_task = 1
     AND (SELECT state FROM accounts WHERE account_id = r.supervisor_id) = 'active'
     AND NOT EXISTS (SELECT 1 FROM follow_ups WHERE section = :section AND task = r.supervisor_id AND done_at > :done_since)
-ORDER BY searches DESC, supervisor_id LIMIT :most OFFSET :skipped
+ORDER BY searches DESC, supervisor_id LIMIT :limit OFFSET :skipped
 
 -- name: others
 -- The listed supervisors who are not an open task.

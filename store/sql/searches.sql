@@ -9,49 +9,49 @@ VALUES (:requester_id, :act, :subject, :criteria, :born_on, :reason, :asked_at, 
 INSERT INTO history_offers (patient_id, request_id) VALUES (:patient_id, :request_id) ON CONFLICT DO NOTHING
 
 -- name: start_by
--- Each "start" query returns the time from which a period has :most entries, or no row if the period has fewer. The subqueries
+-- Each "start" query returns the time from which a period has :limit entries, or no row if the period has fewer. The subqueries
 -- hide the limit from PostgreSQL's planner, which would read and sort the whole period if it expected fewer rows than the limit.
 SELECT asked_at FROM (
     SELECT * FROM (SELECT asked_at FROM history_requests
         WHERE requester_id = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM history_requests
         WHERE on_behalf_of = :account_id AND on_behalf_of <> '' AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM refused_queries
         WHERE requester_id = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM refused_queries
         WHERE on_behalf_of = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM patient_queries
         WHERE requester_id = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM patient_queries
         WHERE on_behalf_of = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT asked_at FROM search_audits
         WHERE requester_id = :account_id AND asked_at >= :from_at AND asked_at < :to_at
-        ORDER BY asked_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
-) AS entries ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:most AS bigint) - 1
+        ORDER BY asked_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
+) AS entries ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:limit AS bigint) - 1
 
 -- name: start_of_releases_by
 -- A release has a row for each of its patients.
 SELECT released_at AS asked_at FROM (
     SELECT * FROM (SELECT DISTINCT released_at FROM history_releases
         WHERE account_id = :account_id AND released_at >= :from_at AND released_at < :to_at
-        ORDER BY released_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
+        ORDER BY released_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
     UNION ALL
     SELECT * FROM (SELECT DISTINCT released_at FROM history_releases
         WHERE on_behalf_of = :account_id AND on_behalf_of <> '' AND released_at >= :from_at AND released_at < :to_at
-        ORDER BY released_at DESC LIMIT (SELECT CAST(:most AS bigint))) AS newest
-) AS entries ORDER BY released_at DESC LIMIT 1 OFFSET CAST(:most AS bigint) - 1
+        ORDER BY released_at DESC LIMIT (SELECT CAST(:limit AS bigint))) AS newest
+) AS entries ORDER BY released_at DESC LIMIT 1 OFFSET CAST(:limit AS bigint) - 1
 
 -- name: start_of
 SELECT asked_at FROM (
@@ -59,18 +59,18 @@ SELECT asked_at FROM (
     WHERE patient_id >= :key AND patient_id < :key || 'g' AND released_at >= :from_at AND released_at < :to_at
     UNION ALL
     SELECT asked_at FROM patient_queries WHERE patient_key = :key AND asked_at >= :from_at AND asked_at < :to_at
-) AS entries ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:most AS bigint) - 1
+) AS entries ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:limit AS bigint) - 1
 
 -- name: start_born_on sqlite
 SELECT asked_at FROM history_requests
 WHERE criteria <> '' AND json_extract(criteria, '$.date_of_birth') = :born_on AND asked_at >= :from_at AND asked_at < :to_at
-ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:most AS bigint) - 1
+ORDER BY asked_at DESC LIMIT 1 OFFSET CAST(:limit AS bigint) - 1
 
 -- name: start_born_on postgres
 SELECT asked_at FROM history_requests
 WHERE criteria <> '' AND CAST(nullif(criteria, '') AS json) ->> 'date_of_birth' = :born_on
     AND asked_at >= :from_at AND asked_at < :to_at
-ORDER BY asked_at DESC LIMIT 1 OFFSET (SELECT CAST(:most AS bigint) - 1)
+ORDER BY asked_at DESC LIMIT 1 OFFSET (SELECT CAST(:limit AS bigint) - 1)
 
 -- name: requests_by
 SELECT asked_at, seq, 'request' AS act, requester_id, on_behalf_of, state, audience, criteria, other_names, animal, subject,
@@ -80,7 +80,7 @@ FROM history_requests WHERE no IN (
     UNION ALL
     SELECT no FROM history_requests WHERE on_behalf_of = :account_id AND on_behalf_of <> '' AND asked_at BETWEEN :from_at AND :to_at)
     AND (asked_at < :to_at OR seq < :before_seq)
-ORDER BY asked_at DESC, seq DESC LIMIT :most
+ORDER BY asked_at DESC, seq DESC LIMIT :limit
 
 -- name: releases_by
 -- The reports that left later than their request. One that has no new patient was opened or sent again.
@@ -100,7 +100,7 @@ FROM (
 ) AS messages CROSS JOIN history_releases AS r CROSS JOIN history_requests AS q
 WHERE r.patient_id = messages.patient_id AND r.seq = messages.seq AND (r.released_at < :to_at OR r.seq < :before_seq)
     AND q.request_id = r.request_id AND q.seq <> r.seq
-ORDER BY r.released_at DESC, r.seq DESC LIMIT :most
+ORDER BY r.released_at DESC, r.seq DESC LIMIT :limit
 
 -- name: refusals_by
 SELECT asked_at, seq, 'refused' AS act, requester_id, on_behalf_of, code AS state
@@ -109,7 +109,7 @@ FROM refused_queries WHERE no IN (
     UNION ALL
     SELECT no FROM refused_queries WHERE on_behalf_of = :account_id AND asked_at BETWEEN :from_at AND :to_at)
     AND (asked_at < :to_at OR seq < :before_seq)
-ORDER BY asked_at DESC, seq DESC LIMIT :most
+ORDER BY asked_at DESC, seq DESC LIMIT :limit
 
 -- name: queries_by
 SELECT asked_at, seq, 'query' AS act, requester_id, on_behalf_of, case_number, patient_key || part AS patient_id
@@ -118,12 +118,12 @@ FROM patient_queries WHERE no IN (
     UNION ALL
     SELECT no FROM patient_queries WHERE on_behalf_of = :account_id AND asked_at BETWEEN :from_at AND :to_at)
     AND (asked_at < :to_at OR seq < :before_seq)
-ORDER BY asked_at DESC, seq DESC LIMIT :most
+ORDER BY asked_at DESC, seq DESC LIMIT :limit
 
 -- name: audits_by
 SELECT asked_at, seq, act, requester_id, subject, criteria, reason FROM search_audits
 WHERE requester_id = :account_id AND asked_at BETWEEN :from_at AND :to_at AND (asked_at < :to_at OR seq < :before_seq)
-ORDER BY asked_at DESC, seq DESC LIMIT :most
+ORDER BY asked_at DESC, seq DESC LIMIT :limit
 
 -- name: releases_of
 -- The ids of the patients with a key begin with it, and 'g' comes after all hexadecimal digits.

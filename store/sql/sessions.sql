@@ -19,11 +19,11 @@ DELETE FROM sessions WHERE holder_id = :holder_id AND session_hash <> :but
 -- name: forget_before sqlite
 -- Deletes sessions whose greatest age is over.
 DELETE FROM sessions WHERE session_hash IN (
-    SELECT session_hash FROM sessions WHERE ends_at < :moment ORDER BY ends_at LIMIT :most)
+    SELECT session_hash FROM sessions WHERE ends_at < :moment ORDER BY ends_at LIMIT :limit)
 
 -- name: forget_before postgres
 DELETE FROM sessions WHERE session_hash = ANY (ARRAY(
-    SELECT session_hash FROM sessions WHERE ends_at < :moment ORDER BY ends_at LIMIT :most))
+    SELECT session_hash FROM sessions WHERE ends_at < :moment ORDER BY ends_at LIMIT :limit))
 
 -- name: is_pharmacy_contact
 SELECT 1 AS found FROM dispensers WHERE lower(contact_email) = :address_key

@@ -15,7 +15,7 @@ SELECT cause FROM suspensions WHERE account_id = :account_id AND ended_at IS NUL
 SELECT no, until_on, account_id, cause FROM suspensions
 WHERE ended_at IS NULL AND until_on IS NOT NULL AND until_on <= :today
     AND until_on >= :after_on AND (until_on > :after_on OR no > :after_no)
-ORDER BY until_on, no LIMIT :most
+ORDER BY until_on, no LIMIT :limit
 
 -- name: over_for
 -- The temporary suspensions of an account that are over.
@@ -50,7 +50,7 @@ SELECT delegate_links.no, delegates.account_id, delegates.email, delegates.first
 FROM delegate_links
 JOIN accounts AS delegates ON delegates.account_id = delegate_links.delegate_id AND delegates.state = 'active'
 WHERE delegate_links.supervisor_id = :supervisor_id AND delegate_links.state = 'approved' AND delegate_links.no > :after_no
-ORDER BY delegate_links.no LIMIT :most
+ORDER BY delegate_links.no LIMIT :limit
 
 -- name: report_eligibility
 -- An account has one open report. A second one replaces its reason.
@@ -64,7 +64,7 @@ WHERE account_id = :account_id AND state = 'open'
 -- name: eligibility_to_look_at
 -- Open reports, oldest first, page by page.
 SELECT no, account_id, why, reported_at FROM eligibility_reports
-WHERE state = 'open' AND no > :after_no ORDER BY no LIMIT :most
+WHERE state = 'open' AND no > :after_no ORDER BY no LIMIT :limit
 
 -- name: reported_changes
 -- Rule 22: What users changed in their accounts between two moments.

@@ -14,7 +14,7 @@ WHERE ticket_no = :ticket_no AND ended_at IS NULL AND (:what = '' OR what = :wha
 SELECT p.no, p.ticket_no, p.period, p.what, p.category, p.due_at, p.speaks_at, t.number
 FROM ticket_targets p JOIN tickets t ON t.no = p.ticket_no
 WHERE p.speaks_at <= :now AND p.speaks_at >= :after_at AND (p.speaks_at > :after_at OR p.no > :after_no)
-ORDER BY p.speaks_at, p.no LIMIT :most
+ORDER BY p.speaks_at, p.no LIMIT :limit
 
 -- name: spoken
 -- The notice is sent. Changes 0 rows if another process sent it.
@@ -24,7 +24,7 @@ UPDATE ticket_targets SET speaks_at = :next_at WHERE no = :no AND speaks_at = :s
 -- Open targets that were missed, oldest first.
 SELECT p.no, t.number, p.category, p.what, p.due_at FROM ticket_targets p JOIN tickets t ON t.no = p.ticket_no
 WHERE p.ended_at IS NULL AND p.due_at <= :now AND (p.due_at > :after_due OR (p.due_at = :after_due AND p.no > :after_no))
-ORDER BY p.due_at, p.no LIMIT :most
+ORDER BY p.due_at, p.no LIMIT :limit
 
 -- name: open
 -- One target of a ticket, unless it has ended.

@@ -6,7 +6,7 @@ SELECT no, account_id, approved_at, training_grace_role, (
 FROM accounts INDEXED BY accounts_active_by_role
 WHERE state = 'active' AND role = :role AND no > :after_no
     AND (SELECT 1 FROM trainings WHERE registration_id = accounts.account_id) IS NULL
-ORDER BY no LIMIT :most
+ORDER BY no LIMIT :limit
 
 -- name: outstanding postgres
 -- Rule 8: The active accounts of a role that have no training, page by page.
@@ -16,7 +16,7 @@ SELECT no, account_id, approved_at, training_grace_role, (
 FROM accounts
 WHERE state = 'active' AND role = :role AND no > :after_no
     AND (SELECT 1 FROM trainings WHERE registration_id = accounts.account_id) IS NULL
-ORDER BY no LIMIT :most
+ORDER BY no LIMIT :limit
 
 -- name: grace
 SELECT 1 AS has_grace FROM accounts WHERE account_id = :account_id AND training_grace_role = role

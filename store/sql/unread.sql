@@ -2,7 +2,7 @@
 INSERT INTO unread_persons (seq, upto_sound, persons) VALUES (:seq, :upto_sound, :persons)
 
 -- name: messages
-SELECT seq FROM unread_persons WHERE upto_sound = 2147483647 ORDER BY seq LIMIT :most
+SELECT seq FROM unread_persons WHERE upto_sound = 2147483647 ORDER BY seq LIMIT :limit
 
 -- name: of_sound sqlite
 -- One index search for each message. The pattern leaves out the rows that lack the sound.
@@ -49,7 +49,7 @@ SELECT previous + 1 AS first, seq - 1 AS last FROM (
 -- name: beyond sqlite
 -- Returns a row if these spans of messages have more than so many records. A span is its first and its last message.
 SELECT d.seq FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
-WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 LIMIT 1 OFFSET :most
+WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1 LIMIT 1 OFFSET :limit
 
 -- name: beyond postgres
 -- A span without a visible message is left out, here and below: the index also has the records of an open transaction.
@@ -59,7 +59,7 @@ CROSS JOIN LATERAL (SELECT seq FROM dispensations
         AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
             UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))
     ORDER BY seq OFFSET 0) AS d
-LIMIT 1 OFFSET :most
+LIMIT 1 OFFSET :limit
 
 -- name: persons sqlite
 -- The patients in some spans of messages.

@@ -56,7 +56,7 @@ POSTGRES_SCANS = {
     "FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) "
     "JOIN history_releases AS r ON r.patient_id >= k.value AND r.patient_id < k.value || 'g' "
     "LEFT JOIN accounts AS a ON a.account_id = r.account_id LEFT JOIN accounts AS s ON s.account_id = r.on_behalf_of "
-    "ORDER BY r.released_at DESC, s.last_name LIMIT :most",
+    "ORDER BY r.released_at DESC, s.last_name LIMIT :limit",
     "lists_dispensers.has_sent": "SELECT no FROM submissions WHERE sender = :sender LIMIT 1",
 }
 """An index could serve these forms of two statements, but the planner prefers a scan. Their exceptions must not hide that."""

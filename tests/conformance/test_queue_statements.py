@@ -26,7 +26,7 @@ On PostgreSQL, write `= ANY (ARRAY(SELECT …))` instead of `IN (SELECT …)`, b
 To keep a subquery from becoming a join, end it with OFFSET 0, as backlog.bodies does."""
 SLOW_STATEMENT = _statement(
     "slow",
-    "DELETE FROM journal_changes WHERE no IN (SELECT no FROM journal_changes ORDER BY no LIMIT :most) RETURNING no, change",
+    "DELETE FROM journal_changes WHERE no IN (SELECT no FROM journal_changes ORDER BY no LIMIT :limit) RETURNING no, change",
     "postgres",
 )
 GENERATED = ("every.", "count.", "first_page.", "next_page.", "later_key.")

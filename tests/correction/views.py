@@ -116,7 +116,7 @@ async def _read_operator_alerts(site: InProcessSite) -> list[dict[str, Any]]:
     """No message returns these, so take the snapshot that the console and `pmp status` show."""
     await site.write_heartbeat()
     snapshot = await site.store.read(lambda tx: take_snapshot(tx, site.programme.policy, site.clock.now))
-    return [asdict(alert) for alert in snapshot.needs]
+    return [asdict(alert) for alert in snapshot.alerts]
 
 
 async def _read_emails(site: InProcessSite, administrators: Collection[str]) -> list[dict[str, Any]]:

@@ -51,7 +51,7 @@ class Site:
         self.store, self.statements, self.copies, self.published = store, [], Counter(), []
         self.blocked = self.cost = None
         self.writers = [ChangeRecordWriter(store, JOURNAL_KEYS, lambda: NOW, self.append, is_on=True) for _ in range(7)]
-        self.worker = Processor(store, PROGRAMME, lambda: NOW, threads, Limits(), notes=self.writers[0])
+        self.worker = Processor(store, PROGRAMME, lambda: NOW, threads, Limits(), journal=self.writers[0])
         relay_store = JournaledStore(self.writers[1])
         self.relay = publish.OutboxPublisher(relay_store, "", lambda: NOW, leased_by="relay", lease_seconds=60)
         self.relay._channel = self

@@ -10,7 +10,7 @@ from handlers.context import Context
 from handlers.digest import DigestContext, SectionRows, sections
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.secrets.links import decrypt_links
-from handlers.sweeps import ChoreSweep, sweeps
+from handlers.sweeps import CleanupSweep, sweeps
 from messages.account import (
     AccountLoginAttempted,
     AccountLoginFailed,
@@ -63,7 +63,7 @@ async def fail(bench: HandlerBench, *, address: str = ROBIN) -> dict[str, Any]:
 def result(outcome: Outcome) -> dict[str, Any]:
     """Return the answer to a login: ``granted`` or the code of the refusal, and the rest of the result."""
     if isinstance(outcome, Refuse):
-        assert outcome.is_kept
+        assert outcome.keeps_writes
         return {"login": outcome.code} | dict(outcome.result or {})
     assert isinstance(outcome, Done)
     return {"login": "granted"} | dict(outcome.result or {})
@@ -110,7 +110,7 @@ ELIGIBILITY, LAPSED, UNREGISTERED = 40, 41, 42
 async def forget_traces(bench: HandlerBench, on: date) -> None:
     """Delete old failures and links, as on this day."""
     chore = sweeps()["login_traces"]
-    assert isinstance(chore, ChoreSweep)
+    assert isinstance(chore, CleanupSweep)
     now = bench.programme.policy.day_begins(on)
     for one in chore.chores:
         while await bench.store.write(lambda tx, one=one: one(Context(tx=tx, programme=bench.programme, now=now))):  # type: ignore[misc]

@@ -7,7 +7,7 @@ from typing import Any
 
 from argon2 import PasswordHasher
 
-from handlers.context import HandlerContext, Programme
+from handlers.context import HandlerContext, ProgramSettings
 from handlers.secrets import Vault, new_private_key
 from messages.envelope import Envelope
 from messages.message import Message
@@ -26,7 +26,7 @@ def handler_context(
     tx: Transaction,
     envelope: Envelope,
     message: Message | None,
-    programme: Programme,
+    programme: ProgramSettings,
     *,
     seq: int,
     now: datetime,

@@ -48,7 +48,7 @@ class Worker:
         self.connections.push_async_callback(journal.close)
         self.writer = ChangeRecordWriter(self.store, settings.private_keys(), factory.now, journal.send)
         threads = self.connections.enter_context(ThreadPoolExecutor(1))
-        self.processor = replace(build_processor(settings, self.store, threads), notes=self.writer)
+        self.processor = replace(build_processor(settings, self.store, threads), journal=self.writer)
         self.check = JournalCheck(url, self.writer, FailureTracker(self.store, factory.now, "app1"))
         self.connections.push_async_callback(self.check.close)
         await self.writer.flush()
@@ -106,7 +106,7 @@ class Worker:
         policy = self.processor.programme.policy
         snapshot = await self.store.read(lambda tx: take_snapshot(tx, policy, factory.now()))
         about_recovery = ("commits_lost", "recovery_incomplete", "journal_incomplete")
-        return [alert.name for alert in snapshot.needs if alert.name in about_recovery]
+        return [alert.name for alert in snapshot.alerts if alert.name in about_recovery]
 
     async def recover(self, *options):
         code, out = await self.site.pmp("recover", "--json", *options)

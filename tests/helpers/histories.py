@@ -6,7 +6,7 @@ from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from typing import Any
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.outcomes import Done, Refuse
 from messages.answer_sealing import make_key, open_sealed, public_part
 from messages.codec import encode
@@ -34,7 +34,7 @@ class SearchOffice:
     """The programme's office: a store, its settings and a clock that the test moves."""
 
     store: Store
-    programme: Programme = OFFICE
+    programme: ProgramSettings = OFFICE
     now: datetime = NOW
 
     async def send(self, message: Message, **properties: Any) -> Done | Refuse:

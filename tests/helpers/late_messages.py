@@ -10,7 +10,7 @@ from typing import Any
 from unittest.mock import patch
 
 from handlers import registry
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -55,7 +55,7 @@ class LateMessageOffice:
             {"portal": GROUPS},
         )
         vault = Vault({"k1": base64.b64decode(SEALING_KEY)}, hasher=QUICK_HASHER)
-        programme = Programme(Policy(), vault, (ADMINISTRATOR, "b@example.org"), publishers=publishers)
+        programme = ProgramSettings(Policy(), vault, (ADMINISTRATOR, "b@example.org"), publishers=publishers)
         self.processor = Processor(self.store, programme, lambda: self.now, self.threads, Limits())
 
     async def send(self, message: Message, *, sent_at: datetime | None = None, **attempt: Any) -> str:

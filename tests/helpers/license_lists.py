@@ -28,7 +28,7 @@ def evening(offset):
 async def alerts_on(bench, offset):
     bench.now = evening(offset)
     snapshot = await bench.store.read(lambda tx: take_snapshot(tx, bench.programme.policy, bench.now))
-    return [(alert.name, alert.urgency) for alert in snapshot.needs if alert.name.startswith("licenses")]
+    return [(alert.name, alert.urgency) for alert in snapshot.alerts if alert.name.startswith("licenses")]
 
 
 async def open_state(store, names, **settings):

@@ -72,7 +72,7 @@ class MailSite:
 
     async def alerts(self):
         snapshot = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), self.now))
-        return {alert.name for alert in snapshot.needs if "mail" in alert.name or "bounce" in alert.name}
+        return {alert.name for alert in snapshot.alerts if "mail" in alert.name or "bounce" in alert.name}
 
     async def suppressed(self):
         return {entry.address for entry in await self.store.read(bounces.list_suppressed)}

@@ -11,7 +11,7 @@ from datetime import datetime
 from functools import partial
 from typing import NamedTuple
 
-from handlers.context import Context, PrepareContext, Programme
+from handlers.context import Context, PrepareContext, ProgramSettings
 from handlers.outcomes import Outcome, Refuse
 from handlers.registry import handlers
 from handlers.sweeps import IntervalSweep, Sweep, run_in_pages
@@ -44,7 +44,7 @@ class _ObservedWriter(OutcomeWriter):
         await super()._write_outcome(seq, item, outcome, changes)
 
 
-async def handle_message(store: Store, programme: Programme, envelope: Envelope, now: datetime) -> Handled:
+async def handle_message(store: Store, programme: ProgramSettings, envelope: Envelope, now: datetime) -> Handled:
     """Prepare, handle and commit a new message. If it requests a reply, the outcome has that reply's result."""
     item = await _prepare(store, programme, envelope, now)
     handler = handlers()[envelope.kind]
@@ -68,7 +68,7 @@ async def handle_message(store: Store, programme: Programme, envelope: Envelope,
     return Handled(outcome, outgoing)
 
 
-async def _prepare(store: Store, programme: Programme, envelope: Envelope, now: datetime) -> PreparedMessage:
+async def _prepare(store: Store, programme: ProgramSettings, envelope: Envelope, now: datetime) -> PreparedMessage:
     message, handler = decode(envelope, Limits()), handlers()[envelope.kind]
     if handler.prepare is None:
         return PreparedMessage(envelope, message)
@@ -80,7 +80,7 @@ async def _prepare(store: Store, programme: Programme, envelope: Envelope, now: 
 
 
 async def run_sweep(
-    store: Store, programme: Programme, sweep: Sweep | IntervalSweep, *, as_of: datetime, now: datetime
+    store: Store, programme: ProgramSettings, sweep: Sweep | IntervalSweep, *, as_of: datetime, now: datetime
 ) -> list[OutgoingMessage]:
     """Let a job read first and write in steps, as the scheduler does. Return its new emails and events.
 
@@ -88,7 +88,7 @@ async def run_sweep(
     """
 
     async def write(tx: Transaction, step: Step) -> list[OutgoingMessage]:
-        pages = run_in_pages(replace(sweep, notices=step.apply), Context(tx=tx, programme=programme, now=step.now))
+        pages = run_in_pages(replace(sweep, run=step.apply), Context(tx=tx, programme=programme, now=step.now))
         return [message async for page in pages for message in page if await outbox.stage_all(tx, [message], now)]
 
     new_messages = []

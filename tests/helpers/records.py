@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable
 from datetime import UTC, date, datetime
 from typing import Any
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.dispensing.intake.records import record_submitted_all
 from handlers.outcomes import Done, Outcome
 from handlers.program.policy import Policy
@@ -23,7 +23,7 @@ from tests.helpers.drug_table import put_drugs
 from tests.helpers.seeds import SerialNumbers
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
-PROGRAMME = Programme(Policy(check_severities={"R22": "warning"}), Vault({}), ("a@example.org",))
+PROGRAMME = ProgramSettings(Policy(check_severities={"R22": "warning"}), Vault({}), ("a@example.org",))
 """Prescribers without a DEA number are let through, so that tests may know one by the NPI alone."""
 OPIOID, BENZODIAZEPINE, UNKNOWN = "00093005801", "00093083201", "99999999999"
 _NUMBERS = SerialNumbers()

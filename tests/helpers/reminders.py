@@ -105,4 +105,4 @@ class Practice:
         seen = await self.store.read(
             lambda tx: status_snapshot.take_snapshot(tx, self.bench.programme.policy, self.bench.now)
         )
-        return any(alert.name == "mail_held" for alert in seen.needs)
+        return any(alert.name == "mail_held" for alert in seen.alerts)

@@ -6,7 +6,7 @@ import json
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import AnySweep, IntervalSweep, sweeps
@@ -19,7 +19,7 @@ from tests.helpers.records import OPIOID, know_drugs, record
 NOW = datetime(2026, 6, 16, 15, tzinfo=UTC)  # a Tuesday, after the hour of the last sweep
 TODAY = NOW.date()
 _KEYS = {"new": new_private_key(), "old": new_private_key()}
-PROGRAMME = Programme(
+PROGRAMME = ProgramSettings(
     Policy(invite_unregistered=True, figures_page=True, figures_email=True),
     Vault(_KEYS),
     ("admin@example.org",),

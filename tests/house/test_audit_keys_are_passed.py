@@ -21,7 +21,7 @@ def find_calls(name):
 
 
 @pytest.mark.long
-@pytest.mark.parametrize("name", ["Operator", "Programme"])
+@pytest.mark.parametrize("name", ["Operator", "ProgramSettings"])
 def test_every_call_passes_the_audit_keys(name):
     calls = dict(find_calls(name))
     assert calls

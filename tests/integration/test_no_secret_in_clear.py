@@ -16,7 +16,7 @@ import pytest
 
 from frontends.local.private import Say, run_private_server
 from frontends.local.rabbitmq import Broker
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.secrets import Vault
 from messages.account import (
@@ -75,7 +75,7 @@ class Portal:
 
 async def _open_account(site: SubprocessSite) -> None:
     store = await sqlite_with_tables(site.folder / "pmp.db")
-    programme = Programme(Policy(), VAULT, ("a@example.org", "b@example.org"))
+    programme = ProgramSettings(Policy(), VAULT, ("a@example.org", "b@example.org"))
     await HandlerBench(store, programme, now=datetime.now(UTC)).open_account()
     await store.close()
 

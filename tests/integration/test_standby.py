@@ -72,7 +72,7 @@ def write(store, name):
 
 
 async def list_alerts(store, clock=now):
-    return [alert.name for alert in (await SnapshotCache(store, Policy(), clock).latest()).needs]
+    return [alert.name for alert in (await SnapshotCache(store, Policy(), clock).latest()).alerts]
 
 
 async def test_a_lost_standby_is_named_until_it_returns_and_no_commits_pile_up(server, store, monkeypatch):

@@ -209,13 +209,13 @@ def _in_handlers() -> Iterator[str]:
                     yield f"code {code}"
                 case ast.Call(func=ast.Attribute(attr="notify"), args=[ast.Constant(value=str(notice)), *_]):
                     for keyword in node.keywords:
-                        if keyword.arg == "occasion":
+                        if keyword.arg == "dedup_key":
                             yield from (f"outbox key {notice}:{key}" for key in _keys(keyword.value, tree))
 
 
-def _keys(occasion: ast.expr, tree: ast.Module) -> Iterator[str]:
+def _keys(dedup_key: ast.expr, tree: ast.Module) -> Iterator[str]:
     """Yield the expression without the names of its objects. Look up a variable or function in its module."""
-    match occasion:
+    match dedup_key:
         case ast.Name(id=name):
             found = [
                 one.value for one in ast.walk(tree) if isinstance(one, ast.Assign) and _name(one.targets[0]) == name
@@ -224,7 +224,7 @@ def _keys(occasion: ast.expr, tree: ast.Module) -> Iterator[str]:
             (function,) = (one for one in tree.body if isinstance(one, ast.FunctionDef) and one.name == name)
             found = [one.value for one in ast.walk(function) if isinstance(one, ast.Return) and one.value]
         case _:
-            found = [occasion]
+            found = [dedup_key]
     for one in found:
         yield re.sub(r"\b[a-z_]+\.", "", ast.unparse(one)).removeprefix("f").strip("'")
 

@@ -56,7 +56,7 @@ async def _assert_no_false_alert(site):
     stored = await site.store.read(
         lambda tx: status_snapshot.take_snapshot(tx, site.settings.programme, site.clock.now)
     )
-    raised = {need.name for need in (await WriteProbe(site.store).complete(stored)).needs}
+    raised = {need.name for need in (await WriteProbe(site.store).complete(stored)).alerts}
     assert raised <= {"nobody_consumes", "sweep_missed", "proof_failed", "drugs_stale"}
 
 

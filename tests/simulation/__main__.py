@@ -13,7 +13,7 @@ from cyclopts import Parameter, validators
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_environment_settings
 from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.command_support.files import raise_os_errors_as_malformed
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from tests.simulation import run as simulation
 from tests.simulation.command import run
 from tests.simulation.judge import FULL_DAYS
@@ -59,10 +59,10 @@ async def simulate(
         logs.configure(logging.INFO, to=log)
         with progress_bar("The days pass", quiet=json):
             result = await simulation.simulate(
-                settings, print_notice, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
+                settings, print_stderr, log=folder / _LOG, days=days, seed=seed, postgres=postgres, drill=drill
             )
             if days >= FULL_DAYS:
-                two_years = await asyncio.to_thread(play_two_years, print_notice, postgres=postgres)
+                two_years = await asyncio.to_thread(play_two_years, print_stderr, postgres=postgres)
                 result = replace(result, checks=(*result.checks, *two_years))
     if json:
         print_json(report(result))

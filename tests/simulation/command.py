@@ -8,7 +8,7 @@ from collections.abc import Awaitable, Callable
 from cyclopts import App
 
 from frontends.cli.app import exit_code
-from frontends.command_support.terminal import print_notice, sanitize_text
+from frontends.command_support.terminal import print_stderr, sanitize_text
 from frontends.local.site_file import forget_site_variables
 from messages.errors import PmpError
 
@@ -21,5 +21,5 @@ def run(command: Callable[..., Awaitable[int]], name: str) -> None:
     try:
         sys.exit(app(result_action="return_value"))
     except PmpError as error:
-        print_notice(sanitize_text(error))
+        print_stderr(sanitize_text(error))
         sys.exit(exit_code(error))

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta
 from functools import partial
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.secrets import Vault
 from handlers.secrets.links import decrypt_links
 from messages.codec import Limits
@@ -56,7 +56,7 @@ class RunningSystem:
     store: Store
     sink: MailSink
     clock: Clock
-    programme: Programme
+    programme: ProgramSettings
     scheduler: Scheduler
     projection: TreatmentsProjection
     wake_signal: WakeSignal

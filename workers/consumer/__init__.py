@@ -28,7 +28,7 @@ Words with a special meaning:
 * An ``Attempt`` is one try at processing some messages in one transaction, and its ``Source`` says where they come from.
 * A *prerequisite* is a record that must exist before a message can take effect, such as the ticket that it answers.
 * ``Wait`` is the decision to defer a message, and ``Dead`` is the decision to make it a dead letter (``attempt.py``).
-* An *answer* is a reply, ``notes`` is the journal, and a ``turn`` is one sender's batch from the backlog.
+* An *answer* is a reply, and a ``turn`` is one sender's batch from the backlog.
 
 Read the modules in the order above, and then ``single_reader.py`` and ``decision_lock.py``, which keep several workers from
 overtaking each other. ``workers.startup.consumers`` connects these parts for each queue.

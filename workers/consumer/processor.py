@@ -17,7 +17,7 @@ from typing import NamedTuple, TypeVar, TypeVarTuple
 
 import structlog
 
-from handlers.context import PrepareContext, Programme
+from handlers.context import PrepareContext, ProgramSettings
 from handlers.outcomes import Refuse
 from handlers.registry import handlers
 from handlers.secrets.stored_bodies import open_body
@@ -75,7 +75,7 @@ class Processor:
     """Processes new, redelivered, backlogged and deferred messages against one store."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     """The site's settings. Its ``publishers`` say which sender (broker user) may send which kinds of message."""
     clock: Callable[[], datetime]
     threads: Executor
@@ -84,7 +84,7 @@ class Processor:
     """Wakes the relay after a commit that leaves it something to do."""
     send_privately: Callable[[Envelope, str], Awaitable[None]] = _discard_reply
     """Sends a reply directly, without storing it (``workers.relay.private_replies``)."""
-    notes: Journal | None = None
+    journal: Journal | None = None
     """The journal. It gets each commit before the messages are answered and acknowledged."""
     count: Callable[[metrics.Commit], None] = metrics.count_commit
     """Records the metrics of a commit."""
@@ -214,7 +214,7 @@ class Processor:
     @property
     def _journal(self) -> Journal:
         """Return the site's journal, or one that does nothing."""
-        return self.notes or Journal()
+        return self.journal or Journal()
 
     async def refresh_senders(self, envelopes: Sequence[Envelope]) -> None:
         """Look up the senders that the settings do not list, so that adding or removing one takes effect immediately."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from datetime import datetime
 
-from handlers.context import HandlerContext, Programme
+from handlers.context import HandlerContext, ProgramSettings
 from handlers.outcomes import Defer, Done
 from handlers.registry import handlers
 from store.contract import Transaction
@@ -41,7 +41,7 @@ def split_unrecorded(
 
 
 async def handle_unrecorded(
-    tx: Transaction, item: PreparedMessage, programme: Programme, now: datetime, summary: Summary
+    tx: Transaction, item: PreparedMessage, programme: ProgramSettings, now: datetime, summary: Summary
 ) -> None:
     """Run the handler of one message, and add its reply to the summary, which is sent after the commit."""
     envelope = item.envelope

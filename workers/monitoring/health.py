@@ -153,7 +153,7 @@ def _update_alert_gauge(snapshot: Snapshot, series: set[tuple[str, Urgency]]) ->
     ``series`` collects the labels, so that each ends with a 0. The alerting rule keeps a vanished series for five minutes.
     """
     firing = {
-        (alert.name, urgency) for alert in snapshot.needs for urgency in (HELP[alert.name].urgency, alert.urgency)
+        (alert.name, urgency) for alert in snapshot.alerts for urgency in (HELP[alert.name].urgency, alert.urgency)
     }
     series.update(firing)
     ALERT_GAUGE.clear()

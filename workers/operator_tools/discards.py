@@ -8,7 +8,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 
 from handlers.accounts.held_withdrawals import has_newer_status
-from handlers.context import AnyContext, Context, Programme
+from handlers.context import AnyContext, Context, ProgramSettings
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.intake.discarded import follow_up_discard, read_discarded
 from handlers.ordering.discard_emails import email_administrators, email_submitters
@@ -77,7 +77,7 @@ class Discarder:
     """Discards dead letters one at a time, and collects who is told."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     is_dry_run: bool = False
     audience: Audience = field(default_factory=Audience)
 
@@ -146,7 +146,7 @@ class Discarder:
         return audience
 
 
-async def preview_discard(store: Store, programme: Programme, numbers: Sequence[int], now: datetime) -> Audience:
+async def preview_discard(store: Store, programme: ProgramSettings, numbers: Sequence[int], now: datetime) -> Audience:
     """Return who would be told if these dead letters were discarded. Change nothing."""
     discarder = Discarder(store, programme, is_dry_run=True)
     operator = Operator("preview", audit_keys=programme.audit_keys)

@@ -64,7 +64,7 @@ def assess(snapshot: Snapshot, broker: BrokerCounts) -> Assessment:
     problems = describe_problems(snapshot, broker, queues=queues, stages=stages, channels=channels)
     exceptions = list(describe_exceptions(snapshot))
     answer = f"Up to date, except for {' and '.join(exceptions)}" if exceptions else "Up to date"
-    stored_alerts = name_broker_outage(snapshot.needs) if broker.is_unreachable else snapshot.needs
+    stored_alerts = name_broker_outage(snapshot.alerts) if broker.is_unreachable else snapshot.alerts
     return Assessment(
         sentences=problems or [answer],
         is_up_to_date=not (problems or exceptions),

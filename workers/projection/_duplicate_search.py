@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.patients.automatic_merges import apply_check, check_next_match
 from handlers.patients.duplicates import compare_earlier, compare_new, plan_writes
 from handlers.patients.merge_rechecks import apply_recheck, recheck_next_merge
@@ -22,7 +22,7 @@ class DuplicateSearch:
     """Proposes possible patient matches, and makes or undoes automatic merges."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     clock: Callable[[], datetime]
     write: Callable[[Callable[[Transaction], Awaitable[object]]], Awaitable[None]]
     """Runs a transaction under the projection's lease."""

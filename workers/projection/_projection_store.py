@@ -13,7 +13,7 @@ from datetime import date, datetime, timedelta
 from functools import partial
 from typing import Protocol, TypeVar
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from store.contract import Conflict, Store, Transaction
 from store.engines.server import require_server
@@ -28,7 +28,7 @@ class _Settings(Protocol):
     """The public fields of ``TreatmentsProjection``. A caller may replace one at any time, so they are not copied."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     machine: str
     lease_seconds: float
 

@@ -25,7 +25,7 @@ from datetime import datetime
 from functools import partial
 from typing import NamedTuple
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.patients.rekeying import next_moves, write_moves
 from store.contract import Conflict, Store, Transaction
 from store.patients import rekeying
@@ -68,7 +68,7 @@ class TreatmentsProjection:
     """Updates treatments, missed reviews and clinical alerts from the records. One process at a time holds the lease for this."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     clock: Callable[[], datetime]
     machine: str
     lease_seconds: float = 15.0

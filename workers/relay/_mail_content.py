@@ -9,7 +9,7 @@ from functools import partial
 
 from pydantic import JsonValue
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles
 from notifier.render import Mail, Notice, Renderer
@@ -31,7 +31,7 @@ class MailContent:
     open_links: Callable[[Mapping[str, JsonValue]], dict[str, JsonValue]]
     policy: Policy
     roles: Roles
-    programme: Programme | None
+    programme: ProgramSettings | None
 
     async def update_reminders(self, email: Email) -> CheckedEmail:
         """Check which parts of an email are still true, and store the variables that have changed."""

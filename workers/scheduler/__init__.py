@@ -7,11 +7,10 @@ drops the emails that it already has.
 
 Words with a special meaning:
 
-* A *sweep* is a scheduled job. A ``Sweep`` runs daily, an ``IntervalSweep`` every few minutes, and a ``ChoreSweep`` deletes old
+* A *sweep* is a scheduled job. A ``Sweep`` runs daily, an ``IntervalSweep`` every few minutes, and a ``CleanupSweep`` deletes old
   rows. ``handlers.sweeps`` defines them, and their rules are in the features' folders.
 * A *run* is one execution of a job for a date or, for an interval job, for a *slot*, which is the start of its interval.
 * A ``Step`` is what one transaction of a run writes: outgoing messages, and *changes*, which are functions that write rows.
-* A job's ``notices`` is its function. In the log and the database, it is the number of emails and events.
 
 Read the main modules in this order:
 

@@ -13,7 +13,7 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.operations.alert_keys import name_job_component
-from handlers.sweeps import Chore, ChoreSweep
+from handlers.sweeps import Chore, CleanupSweep
 from store.contract import Store, Transaction
 from store.operations import failures
 from store.operations.recording import Recording
@@ -25,7 +25,7 @@ class CleanupRun:
     """The run of a cleanup sweep for one date."""
 
     context: RunContext
-    sweep: ChoreSweep
+    sweep: CleanupSweep
     on: date
     stopping: asyncio.Event
 

@@ -6,10 +6,10 @@ from collections.abc import AsyncIterator, Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
 
-from handlers.context import Context, Programme
+from handlers.context import Context, ProgramSettings
 from handlers.operations.alert_keys import name_job_component
 from handlers.program.schedule import get_job
-from handlers.sweeps import AnySweep, ChoreSweep, IntervalSweep, Sweep, run_in_pages
+from handlers.sweeps import AnySweep, CleanupSweep, IntervalSweep, Sweep, run_in_pages
 from messages.errors import StoreTooSlow, StoreUnusable, Transient
 from store.contract import Store, Transaction
 from store.messaging import decisions, outbox
@@ -25,7 +25,7 @@ class RunContext:
     """The store, settings and clock with which one machine runs its sweeps."""
 
     store: Store
-    programme: Programme
+    programme: ProgramSettings
     clock: Callable[[], datetime]
     machine: str
 
@@ -58,7 +58,7 @@ class RunContext:
         """Make a step's changes, and yield its notifications in pages."""
         context = Context(tx=tx, programme=self.programme, now=step.now)
         # The step takes the place of the sweep's own function, so that the sweep's rules for sending still apply.
-        return run_in_pages(replace(sweep, notices=step.apply), context)
+        return run_in_pages(replace(sweep, run=step.apply), context)
 
     async def audit_changes(self, recording_tx: Recording, sweep: AnySweep, on: date) -> None:
         """Move the changes that were recorded so far to the audit trail (rule 60)."""
@@ -76,11 +76,11 @@ class RunContext:
         )
         await audit.append(recording_tx.tx, [entry], now=self.clock(), keys=self.programme.audit_keys)
 
-    async def claim_day(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date) -> bool:
+    async def claim_day(self, tx: Transaction, sweep: Sweep | CleanupSweep, on: date) -> bool:
         """Store that this machine has run a sweep for a date. Return False if another one was first."""
         return await sweep_runs.claim(tx, sweep.name, on, by=self.machine, now=self.clock())
 
-    async def finish_day(self, tx: Transaction, sweep: Sweep | ChoreSweep, on: date, count: int) -> None:
+    async def finish_day(self, tx: Transaction, sweep: Sweep | CleanupSweep, on: date, count: int) -> None:
         """Store the result of a claimed run: its number of notifications or deleted rows."""
         await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=count)
         await self.record_success(tx, sweep)

@@ -12,7 +12,7 @@ from handlers.operations.sweeps import operators_on_call, report_wrong_clock
 from workers.infrastructure.clock_check import ClockCheck
 from workers.scheduler.scheduler import Scheduler
 
-_WRONG_CLOCK_JOB = replace(operators_on_call, notices=report_wrong_clock)
+_WRONG_CLOCK_JOB = replace(operators_on_call, run=report_wrong_clock)
 """A variant of the job that emails only ``clock_wrong``, because a wrong clock would falsify the other alerts."""
 
 

@@ -7,7 +7,7 @@ from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final
 
-from handlers.context import Context, Programme
+from handlers.context import Context, ProgramSettings
 from handlers.sweeps import Change, IntervalSweep, ReadingContext, Sweep, run_in_pages
 from store.contract import Store
 from store.engines.reading import SnapshotPerQuery
@@ -45,7 +45,7 @@ class Step:
 
 
 async def plan_steps(
-    sweep: Sweep | IntervalSweep, store: Store, programme: Programme, now: datetime
+    sweep: Sweep | IntervalSweep, store: Store, programme: ProgramSettings, now: datetime
 ) -> AsyncIterator[Step]:
     """Run a sweep and yield its steps. It continues after each step is written, so that its memory use stays bounded.
 

@@ -13,7 +13,7 @@ Words with a special meaning:
   projection.
 * A ``large_job`` is a lock that lets large files, imports and the projection's steps run only one at a time.
 * ``turns`` is the object that processes a queue's backlog, one sender's batch at a time.
-* ``notes`` publishes change records to the journal, and ``failures`` stores the problems that become operator alerts.
+* ``failures`` stores the problems that become operator alerts.
 * The ``watchdog`` ends the process if a message takes too long.
 
 Read the main modules in this order:

@@ -70,7 +70,7 @@ async def _run_bulk_work(
         # The processor calls these two hooks after a commit. The parent serves the metrics, so it does the counting.
         process.processor.count = report
         process.processor.wake = partial(_announce_new_work, process, report)
-        process.notes.packs_early = True  # Large files are stored here.
+        process.journal.packs_early = True  # Large files are stored here.
         work = BulkWork(process, roles)
         # The parent sends this Unix signal when it has stored messages in the backlog table for this process.
         asyncio.get_running_loop().add_signal_handler(WAKE_BACKLOG, work.wake_backlog)

@@ -103,7 +103,7 @@ async def _check_intake(process: Process) -> None:
 
 def _start_recoverability_checks(process: Process) -> None:
     """Start the checks of what a recovery depends on: the journal of changes, and the broker's replicas."""
-    journal_writer = process.notes  # It publishes a change record to the journal for each commit.
+    journal_writer = process.journal
     check = JournalCheck(process.settings.amqp_url.get_secret_value(), journal_writer, process.failures)
     process.stack.push_async_callback(check.close)
     process.serve("journal check", check.run_once, poll_seconds=CHECK_SECONDS)

@@ -46,7 +46,7 @@ class _Player(_accounts._Player):  # type: ignore[misc]
         if dead_addresses:
             bench = self.bench
             snapshot = await bench.store.read(lambda tx: take_snapshot(tx, bench.programme.policy, bench.now))
-            has_alert = any(alert.name == "bounces_for_site" for alert in snapshot.needs)
+            has_alert = any(alert.name == "bounces_for_site" for alert in snapshot.alerts)
             self.has_alert_by_day[today] = has_alert or self.has_alert_by_day.get(today, False)
 
 

@@ -205,7 +205,7 @@ def _find_daily_jobs(features: list[str]) -> list[Sweep]:
     """Return the daily jobs in the folders ``handlers/FEATURE``, in the order in which the scheduler runs them."""
     packages = tuple(f"handlers.{feature}." for feature in features)
     daily_jobs = [job for job in sweeps().values() if isinstance(job, Sweep)]
-    wanted_jobs = [job for job in daily_jobs if job.notices.__module__.startswith(packages)]
+    wanted_jobs = [job for job in daily_jobs if job.run.__module__.startswith(packages)]
     return sorted(wanted_jobs, key=lambda job: job.at)
 
 

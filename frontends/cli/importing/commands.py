@@ -25,7 +25,7 @@ from frontends.cli.importing.progress import watch_survey
 from frontends.cli.importing.run import Options, build_start_message, run_import
 from frontends.cli.output import print_json, print_line
 from frontends.command_support.files import APP_ID
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.batches import BATCH_ROWS, ReadBatch, SheetReader, load_column_map
 from frontends.data_import.fills import FILLS, FillReader, parse_extract_time
 from frontends.data_import.license_list import LicenseListRun, mark_continued
@@ -126,12 +126,12 @@ async def licenses(
         license_list=license_list,
     )
     if undated_count and not settings.programme.renewals_by_message:
-        print_notice(
+        print_stderr(
             f"warning: The list is undated in {format_count(undated_count, 'row')}. An undated row suspends nobody for an "
             "expiration date, and replaces no dated status. Use --as-of to give the date of the list."
         )
     if exit_code == EXIT_OK and (empty_files := [str(file) for file in files if file not in files_with_rows]):
-        print_notice(f"The license list is incomplete, because there are no rows in {', '.join(empty_files)}.")
+        print_stderr(f"The license list is incomplete, because there are no rows in {', '.join(empty_files)}.")
         return EXIT_FAILURE
     return exit_code
 

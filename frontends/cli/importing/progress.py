@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import IO, Final, TypeVar
 
 from frontends.cli.output import ProgressBar, progress_bar
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_duration
 
 _T = TypeVar("_T")
@@ -50,7 +50,7 @@ class ReadingProgress:
         self._begin_interval(now, bytes_read, _LINE_SECONDS)
         share = bytes_read / self.total_bytes
         remaining = format_duration(timedelta(seconds=seconds * (self.total_bytes - bytes_read) / new_bytes))
-        print_notice(f"{self.description}, {share:.0%}: {rows_read:,} rows read, about {remaining} remaining")
+        print_stderr(f"{self.description}, {share:.0%}: {rows_read:,} rows read, about {remaining} remaining")
 
     def _begin_interval(self, now: float, bytes_read: int, seconds: float) -> None:
         self._interval_began_at = now

@@ -18,7 +18,7 @@ from frontends.cli.importing.profile_output import print_profile
 from frontends.cli.importing.progress import ReadingProgress
 from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.command_support.files import APP_ID
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.data_import.batches import FileSurvey, ReadBatch
 from frontends.data_import.job import ImportJob
 from frontends.data_import.license_list import LicenseListRun
@@ -94,7 +94,7 @@ async def run_import(
         return EXIT_FAILURE
     # ``begins_on`` is the date on which this system takes over the state's monitoring program.
     if settings.programme.begins_on is None:
-        print_notice(
+        print_stderr(
             "warning: PMP_PROGRAMME__BEGINS_ON is not set for this command. If it is not set for the workers "
             "either, imported data will trigger reminders and be flagged for missed requirements."
         )
@@ -105,7 +105,7 @@ async def run_import(
                 await job.import_files(files, batches, sender, on_progress=on_progress)
             await job.finish(sender)
     if files and not job.counts.read:
-        print_notice("warning: No rows were found below the header. Check whether the export or download failed.")
+        print_stderr("warning: No rows were found below the header. Check whether the export or download failed.")
     _print_results(job, json=options.json)
     return EXIT_FAILURE if job.has_problems else EXIT_OK
 
@@ -117,7 +117,7 @@ def _explain_how_to_resume(job: ImportJob) -> Iterator[None]:
         yield
     except BaseException:
         if not job.dry_run:
-            print_notice(
+            print_stderr(
                 f"Stopped after {job.counts}. Run the same command again to resume. No duplicates will be created."
             )
         raise
@@ -167,7 +167,7 @@ def _print_results(job: ImportJob, *, json: bool) -> None:
         return
     print_profile(job.profile.summary())
     for stop in job.stops:
-        print_notice(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
+        print_stderr(f"{'The import would stop' if job.dry_run else 'Stopped'}: {stop}")
     if job.is_blocked:
         print_line("Nothing was sent. Use --dry-run to see the results for all rows.")
         return

@@ -16,7 +16,7 @@ from frontends.cli.installers.claim import claim
 from frontends.cli.installers.login_sync import sync
 from frontends.cli.installers.publishers import add, load_added_publishers, password, remove, require_management_api
 from frontends.cli.output import print_json, print_line, print_list, print_table
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from handlers.program.publishers import Publishers, added_kinds
 from messages.message import kinds as all_kinds
@@ -117,7 +117,7 @@ async def _warn_of_journal_only_messages(management: Management, topology: Plan)
     """Name the remedy for messages that no work queue got. No alert names it if no worker has seen the gap."""
     bindings = list_journal_only_bindings(topology, await management.list_queue_bindings())
     if queues := ", ".join(sorted({binding.queue for binding in bindings})):
-        print_notice(
+        print_stderr(
             f"warning: A queue or binding was missing, so only the journal has the recent messages for {queues}. "
             "To bring them back, let the workers empty the queues afterward, stop all processes and run `pmp recover`."
         )
@@ -212,4 +212,4 @@ def permissions(
     print_json(build_permissions(kinds_by_user, vhost=vhost))
     for user, allowed_kinds in kinds_by_user.items():
         for warning in list_permission_warnings(user, allowed_kinds, kinds_by_user):
-            print_notice(warning)
+            print_stderr(warning)

@@ -11,7 +11,7 @@ from functools import partial
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, ReasonOption, load_site_settings, require_broker_url
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_result
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.site_file import LOCAL
 from handlers.program.dates import format_count
 from workers.broker.queue_depths import depths
@@ -37,7 +37,7 @@ async def claim(*, why: ReasonOption, json: AsJson = False) -> int:
     operator_decision = build_decision(settings, why)
     # If `pmp up` refused to start, its local broker stopped with it and must be started again.
     broker = (
-        running_broker(settings, print_notice, data_dir=broker_folder)
+        running_broker(settings, print_stderr, data_dir=broker_folder)
         if broker_folder.is_dir()
         else nullcontext(settings)
     )
@@ -50,7 +50,7 @@ async def _assign_virtual_host(settings: Settings, operator_decision: Decision, 
     # Without a client for RabbitMQ's management API, the messages are counted over AMQP.
     queues = await depths(url, management=None)  # Each queue's numbers of messages (``depth``) and consumers.
     if any(queue.consumers for queue in queues):
-        print_notice("Workers are still consuming messages from this virtual host. Stop all processes first.")
+        print_stderr("Workers are still consuming messages from this virtual host. Stop all processes first.")
         return EXIT_FAILURE
     waiting_count = sum(queue.depth or 0 for queue in queues)
     # ``store_patience_seconds`` is how long to wait for an unavailable database.

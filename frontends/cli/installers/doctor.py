@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, load_site_settings, require_broker_url
 from frontends.cli.installers._view_check import examine_views
 from frontends.cli.output import print_json, print_line, print_wrapped
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import PmpError
 from workers.broker.findings import Finding, finding, remedy, worst_first
 from workers.operator_tools.site_checks import examine_broker, examine_configuration
@@ -48,7 +48,7 @@ async def _collect_findings(settings: Settings) -> Sequence[Finding]:
             findings += await examine_recovery(settings)
     except PmpError:
         for result in findings:
-            print_notice(result.sentence)
+            print_stderr(result.sentence)
         raise
     return worst_first(findings)
 

@@ -27,7 +27,7 @@ from frontends.cli.app import (
     open_existing_store,
 )
 from frontends.cli.output import print_json, print_line, print_list, print_result
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.secrets import Vault, new_private_key
 from messages.errors import Misconfigured, PmpError
 from workers.factory import now
@@ -64,10 +64,10 @@ def _print_new_sealing_key(key_id: str, *, json: bool) -> None:
         print_json({"key_id": key_id, "private_key": encoded_key, "public_key": public_key})
         return
     print_line(f"{key_uses.SEALING_SETTING}={jsonlib.dumps({key_id: encoded_key} | existing_keys)}")
-    print_notice(f"For portals: {key_id} {public_key}")
+    print_stderr(f"For portals: {key_id} {public_key}")
     if existing_keys:
-        print_notice("Apply this setting to every worker first. Then give the new public key to the portals.")
-        print_notice(
+        print_stderr("Apply this setting to every worker first. Then give the new public key to the portals.")
+        print_stderr(
             f"Keep the older keys ({', '.join(existing_keys)}) until `pmp keys retire` allows you to remove them."
         )
 
@@ -83,7 +83,7 @@ def _print_new_report_key(key_id: str, *, json: bool) -> None:
         print_json({"key_id": key_id, "private_key": _generate_key()})
         return
     print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps({key_id: _generate_key()} | existing_keys)}")
-    print_notice(
+    print_stderr(
         "Apply this setting on every machine, and keep a copy in a safe place. Stored "
         "reports still need the older keys."
     )
@@ -122,7 +122,7 @@ async def list_(
         keys = await _load_key_uses(site)
     except PmpError as error:
         keys = key_uses.list_configured_keys(site)
-        print_notice(f"Unable to determine which data depends on the keys. {error}")
+        print_stderr(f"Unable to determine which data depends on the keys. {error}")
     public_keys = _derive_public_keys(site.private_keys())
     if json:
         print_json(_build_keys_json(keys, public_keys, include_all=all_))
@@ -162,7 +162,7 @@ def _print_keys(keys: Sequence[key_uses.KeyUse], public_keys: Mapping[str, str])
         print_line(f"Public key of {key_id}, {purpose} messages: {public_key}")
     for key in keys:
         if key.fault:  # The key is missing, or does not decrypt its data.
-            print_notice(f"warning: {key.fault}")
+            print_stderr(f"warning: {key.fault}")
 
 
 def _format_key_id(use: key_uses.KeyUse) -> str:
@@ -194,13 +194,13 @@ async def retire(key_id: Annotated[str, Parameter(help="The ID of an older seali
     use = next(use for use in all_uses if use.setting == key_uses.SEALING_SETTING and use.key_id == key_id)
     if obstacles := _explain_why_needed(use):
         for sentence in obstacles:
-            print_notice(sentence)
+            print_stderr(sentence)
         return EXIT_FAILURE
     if use.needed_by:  # Only stored reports and documents remain.
         print_line(f"{key_uses.REPORT_SETTING}={jsonlib.dumps(_keep_derived_report_key(site, key_id))}")
     del sealing_keys[key_id]
     print_line(f"{key_uses.SEALING_SETTING}={jsonlib.dumps(sealing_keys)}")
-    print_notice(
+    print_stderr(
         "Apply these settings on every machine, restart the processes, and run `pmp prove`. "
         "Keep a copy of the old key for your backups."
     )

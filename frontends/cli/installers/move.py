@@ -16,7 +16,7 @@ from cyclopts import Parameter
 from frontends.cli.app import AsJson, WrongUse, load_site_settings, open_store_of_any_version
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import ProgressBar, print_result, progress_bar
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from messages.errors import Misconfigured
 from store.contract import Transaction, is_postgres
@@ -54,7 +54,7 @@ class _Progress:
         self.rows_by_table = rows_by_table
         self.other_tables = other_tables
         if other_tables:
-            print_notice(f"warning: Tables that pmp did not create are not copied: {', '.join(other_tables)}.")
+            print_stderr(f"warning: Tables that pmp did not create are not copied: {', '.join(other_tables)}.")
         total = 2 * sum(rows_by_table.values())
         self._bar = self.stack.enter_context(progress_bar("Copying and comparing", total, quiet=self.is_quiet))
 
@@ -65,7 +65,7 @@ class _Progress:
     def finish_table(self, name: str, rows: int) -> None:
         if rows and not self.is_quiet and not sys.stderr.isatty():
             percent = 100 * self._done // (2 * sum(self.rows_by_table.values()))
-            print_notice(f"{percent:3}% {name}: {format_count(rows, 'row')}")
+            print_stderr(f"{percent:3}% {name}: {format_count(rows, 'row')}")
 
 
 async def move(

@@ -24,7 +24,7 @@ from frontends.cli.app import (
 )
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line, print_result
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.ordering.dispensers import record_submitter_command
 from handlers.program.publishers import ADDED_NAME, added_kinds
 from messages.errors import Invalid, Misconfigured, Transient
@@ -176,7 +176,7 @@ async def remove(
         try:
             await _delete_user(store, management, name)
         except (Transient, Misconfigured):
-            print_notice(
+            print_stderr(
                 f"The workers now reject messages from {name}, but the login still exists in "
                 "RabbitMQ. Run this command again."
             )
@@ -213,7 +213,7 @@ async def load_added_publishers(settings: Settings) -> Mapping[str, Sequence[str
         async with open_existing_store(settings) as store:
             return await store.read(publishers.load_active)
     except (Misconfigured, Transient) as error:
-        print_notice(f"warning: Logins created with `pmp publishers add` are not shown. {error}")
+        print_stderr(f"warning: Logins created with `pmp publishers add` are not shown. {error}")
         return {}
 
 
@@ -274,7 +274,7 @@ async def permit_login(management: Management, settings: Settings, name: str) ->
     """Let a RabbitMQ user send the kinds of messages that a pharmacy needs."""
     # ``others`` keeps the login away from the queues of configured users whose names begin with its own.
     for warning in await users.permit(management, name, added_kinds(), others=settings.publishers):
-        print_notice(warning)
+        print_stderr(warning)
 
 
 def _print_password(new_password: str) -> None:

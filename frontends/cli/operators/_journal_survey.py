@@ -9,7 +9,7 @@ from typing import Final
 from frontends.cli.app import require_broker_url
 from frontends.cli.output import ProgressBar, progress_bar
 from frontends.command_support.errors import WrongUse
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import BrokerAway
 from store.contract import Store
 from store.recovery import identity
@@ -44,7 +44,7 @@ async def widen_to_database_start(store: Store, begins_at: datetime | None) -> d
     database_start = await find_database_start(store)
     if begins_at is None or (database_start is not None and begins_at <= database_start):
         return begins_at
-    print_notice("warning: --since is ignored, because the missing messages may be older.")
+    print_stderr("warning: --since is ignored, because the missing messages may be older.")
     return database_start
 
 

@@ -170,7 +170,7 @@ async def _recover_lost_commits(
     try:
         await writer.flush()  # The recovery must see all later work, also that of the operators' last commands.
         with ThreadPoolExecutor(1) as threads, progress_bar("Recovering the lost commits", quiet=options.quiet):
-            processor = replace(build_processor(settings, store, threads), notes=writer)
+            processor = replace(build_processor(settings, store, threads), journal=writer)
             commits = LostCommitRecovery(processor, url, settings.machine, keys, start_offset=compared.next_offset)
             findings = await commits.run(compared.first_lost, begins_at)
         await store.write(lambda tx: _record_recovered_commits(tx, settings, findings))

@@ -20,7 +20,7 @@ from frontends.cli.app import (
     parse_time_option,
 )
 from frontends.cli.output import format_stored_timestamp, print_json, print_line, print_table, print_wrapped
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from store.contract import Row, Transaction, format_db_timestamp
 from store.operations import audit
@@ -49,11 +49,11 @@ async def verify(
     keys = settings.keys_of_audit()
     expected_heads = [head for text in expect for head in _parse_heads(text)]
     if not keys.first:  # ``first`` is the key that signs new entries.
-        print_notice("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
+        print_stderr("PMP_AUDIT_KEY is not set. Anyone who can write to the database could forge the whole trail.")
     if keys.lost:
-        print_notice("Entries up to the last one signed with a key in PMP_LOST_KEYS cannot be verified.")
+        print_stderr("Entries up to the last one signed with a key in PMP_LOST_KEYS cannot be verified.")
     if not expected_heads:
-        print_notice(
+        print_stderr(
             "To detect entries removed from the end of a chain, use --expect with the heads "
             "from an email to the administrators."
         )
@@ -132,7 +132,7 @@ async def show(
     for entry in entries:
         _print_entry(entry)
     if len(entries) == most:
-        print_notice(f"Only the newest {most} entries are shown. Use --most N to see more.")
+        print_stderr(f"Only the newest {most} entries are shown. Use --most N to see more.")
 
 
 async def _load_for_same_records(tx: Transaction, rows: Sequence[Row]) -> list[Row]:

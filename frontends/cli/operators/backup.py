@@ -17,7 +17,7 @@ from frontends.cli.app import (
 )
 from frontends.cli.output import print_line, progress_bar
 from frontends.command_support.files import check_writable
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import Misconfigured, Permanent, PmpError
 from store.contract import is_postgres
 from store.engines.sqlite import SqliteStore
@@ -101,7 +101,7 @@ async def _copy_database(settings: Settings, file: Path) -> None:
             if coverage_before is not None:
                 await store.write(lambda tx: coverage.record_backup(tx, coverage_before, began_at))
         except PmpError as error:  # The copy of a full or damaged database is worth the most.
-            print_notice(f"warning: The backup is complete, but it could not be recorded in the database. {error}")
+            print_stderr(f"warning: The backup is complete, but it could not be recorded in the database. {error}")
     size = (await asyncio.to_thread(file.stat)).st_size
     path = await asyncio.to_thread(file.absolute)  # The installed command does not run in the operator's folder.
     print_line(f"Copied to {path} ({size / 1e6:,.1f} MB). It contains patient data. Keep it encrypted.")

@@ -13,7 +13,7 @@ from cyclopts import Parameter
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
 from frontends.cli.output import print_json, print_line
 from frontends.command_support.files import APP_ID, raise_os_errors_as_malformed
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.errors import Invalid, Malformed
 from notifier.delivery_reports import list_email_files, parse_delivery_report
 from notifier.mailboxes import Mailbox, open_mailbox
@@ -58,7 +58,7 @@ async def bounce(
             try:
                 counts += await _process_file(file, publisher, delete=delete)
             except Malformed as error:
-                print_notice(error.text)
+                print_stderr(error.text)
                 counts["unreadable"] += 1
     finally:
         await publisher.close()
@@ -110,7 +110,7 @@ async def _publish_bounces(content: bytes, location: str, publisher: Publisher) 
     for failure in failures:
         # Each item is either the error for an unreadable recipient, or has a ``mail.bounced`` message in ``bounced``.
         if isinstance(failure, Invalid):
-            print_notice(f"{location}: {failure}")
+            print_stderr(f"{location}: {failure}")
             counts["unreadable"] = 1  # This counts the email, and not its recipients.
         else:
             await publisher.connect()  # This does nothing if the connection is open.

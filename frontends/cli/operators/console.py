@@ -8,7 +8,7 @@ from cyclopts import Parameter
 
 from frontends.cli.app import AsJson, load_site_settings, open_existing_store
 from frontends.cli.output import print_json, print_line
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.console.sessions import RIGHTS
 from frontends.servers.web import create_sign_in_link
 from messages.errors import Misconfigured
@@ -38,4 +38,4 @@ async def console(
         print_json({"link": link})
         return
     print_line(link)
-    print_notice("This link can be used once and expires in 10 minutes.")
+    print_stderr("This link can be used once and expires in 10 minutes.")

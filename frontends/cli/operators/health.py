@@ -38,7 +38,7 @@ async def health(*, json: AsJson = False) -> int:
         code = _UNKNOWN
         text = str(error)
     else:
-        alerts = snapshot.needs
+        alerts = snapshot.alerts
         code = _WARNING if alerts else _OK
         if any(alert.urgency == "now" for alert in alerts):
             code = _CRITICAL

@@ -32,7 +32,7 @@ from frontends.cli.operators._integrity_results import (
 )
 from frontends.cli.operators.status import read_queue_depths
 from frontends.cli.output import print_json, progress_bar
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.operations import recoverability
 from handlers.reviews.index_check import check_index
 from messages.errors import BrokerAway, Misconfigured, PmpError
@@ -165,7 +165,7 @@ async def _check_journal(settings: Settings, store: Store, *, is_broker_availabl
         try:
             has_journal = await check_journal(store, require_broker_url(settings), settings.private_keys())
         except (BrokerAway, Misconfigured) as failure:
-            print_notice(f"The journal was not checked: {failure}")
+            print_stderr(f"The journal was not checked: {failure}")
             error = failure
     gap = await _describe_journal_gap(store, is_deleted=not has_journal)
     return JournalChecks(gap=gap, lost_commits=await _describe_lost_commits(settings, store), error=error)

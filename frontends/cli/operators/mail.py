@@ -16,7 +16,7 @@ from frontends.cli.operators.bounces import bounce
 from frontends.cli.operators.suppressed_addresses import restore, stopped
 from frontends.cli.output import format_stored_timestamp, print_json, print_line, print_list
 from frontends.command_support.files import open_for_writing
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_local_datetime
 from messages.errors import Misconfigured, Permanent
 from messages.message import normalize_address
@@ -57,7 +57,7 @@ def list_(*, to: _Recipient = "", template: _Template = "", json: AsJson = False
         for mail in _find_emails(settings.mail_folder, to=to, template=template)
     ]
     if settings.transport != "folder":
-        print_notice(
+        print_stderr(
             "Emails are sent through a mail server (PMP_TRANSPORT=smtp). To see them, run "
             "`pmp outbox list --all --channel mail`."
         )
@@ -119,7 +119,7 @@ def _choose_newest(mails: list[StoredMail]) -> StoredMail:
             "No email matches. See `pmp mail list` for sent emails, and `pmp outbox list` for waiting ones."
         )
     if len(mails) > 1:
-        print_notice(f"This is the newest of {len(mails):,} matching emails. Run `pmp mail list` to see the others.")
+        print_stderr(f"This is the newest of {len(mails):,} matching emails. Run `pmp mail list` to see the others.")
     return mails[-1]
 
 
@@ -161,7 +161,7 @@ async def test(
     async with open_existing_store(settings) as store:
         await store.write(lambda tx: outbox.stage_all(tx, [email], sent_at))
     if probe_failure is not None:
-        print_notice(f"warning: {probe_failure.reply}. The relay will keep retrying.")
+        print_stderr(f"warning: {probe_failure.reply}. The relay will keep retrying.")
     if json:
         print_json({"notice": email.name, "to": email.destination, "staged_at": sent_at})
         return
@@ -230,7 +230,7 @@ def preview(
     elif open_page is not None:
         _write_file(open_page, render_preview_page(email))
         if not webbrowser.open(open_page.resolve().as_uri()):
-            print_notice("No browser is available. Open the file on another machine.")
+            print_stderr("No browser is available. Open the file on another machine.")
     else:
         print_line(f"From: {email.sender}\nTo: {email.to}\nSubject: {email.subject}\n\n{email.text.rstrip()}")
 
@@ -254,4 +254,4 @@ def _describe_variable_types(facts: Iterable[Fact]) -> dict[str, object]:
 def _write_file(file: Path, content: str) -> None:
     with open_for_writing(file, permissions=0o666) as out:
         out.write(content)
-    print_notice(f"Saved to {file}")
+    print_stderr(f"Saved to {file}")

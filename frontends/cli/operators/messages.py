@@ -8,7 +8,7 @@ from cyclopts import Parameter, validators
 
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, open_existing_store
 from frontends.cli.output import format_stored_timestamp, print_json, print_table, print_wrapped
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.operations.operator_alerts import sanitize_kind
 from store.contract import format_db_timestamp
 from store.messaging.message_search import SearchPage, WrongFilter
@@ -50,7 +50,7 @@ async def messages(
         _print_page(page)
     # A search is cut short if there are too many combinations of type and sender to read them all.
     if page.is_cut_short:
-        print_notice(INCOMPLETE_SEARCH_WARNING)
+        print_stderr(INCOMPLETE_SEARCH_WARNING)
     return EXIT_FAILURE if page.is_cut_short else EXIT_OK
 
 

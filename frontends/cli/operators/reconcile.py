@@ -19,7 +19,7 @@ from frontends.cli.output import (
     print_wrapped,
     progress_bar,
 )
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from store.operations import overview
 from store.operations.overview import Reconciliation
@@ -110,6 +110,6 @@ def _print_inconsistencies(reconciliation: Reconciliation, queues: Sequence[Dept
                 f"FAILED: {queue.name} contains {stuck} that RabbitMQ cannot move. Run `pmp doctor` for details."
             )
     if any(queue.hidden is None and queue.depth is not None for queue in queues):
-        print_notice(
+        print_stderr(
             "Not checked: dead letters that RabbitMQ cannot move. The management API did not return any counts."
         )

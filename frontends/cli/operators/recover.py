@@ -31,7 +31,7 @@ from frontends.cli.output import (
     print_wrapped,
 )
 from frontends.command_support.errors import WrongUse
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from store.contract import Transaction
 from store.engines import age
@@ -195,6 +195,6 @@ async def _clear_alert(settings: Settings, reason: str, *, json: bool) -> int:
     async with open_existing_store(settings) as store:
         count = await store.write(mark_checked)
         if await store.read(unrouted.is_recovery_due):
-            print_notice(_RECOVERY_DUE)
+            print_stderr(_RECOVERY_DUE)
     print_result({"checked": count}, f"{format_count(count, 'finding')} marked as reviewed.", json=json)
     return EXIT_OK

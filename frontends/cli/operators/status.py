@@ -28,7 +28,7 @@ from frontends.cli.output import (
     print_table,
     print_wrapped,
 )
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.operations import status_snapshot
 from handlers.operations.alert_keys import build_server_exit_key
 from handlers.operations.operator_alerts import OperatorAlert, format_capped_count, sanitize_kind
@@ -127,7 +127,7 @@ async def _retire_server(settings: Settings, server: str, reason: str) -> None:
 
     async with store_to_change(settings) as store:
         await store.write(end_failure)
-    print_notice(f"The alert about {server} was cleared.")
+    print_stderr(f"The alert about {server} was cleared.")
 
 
 async def read_queue_depths(
@@ -139,12 +139,12 @@ async def read_queue_depths(
     """
     if not settings.amqp_url.get_secret_value():
         missing_url = Misconfigured("RabbitMQ is not configured (PMP_AMQP_URL).")
-        print_notice(f"The queues were not checked: {missing_url}")
+        print_stderr(f"The queues were not checked: {missing_url}")
         return (), missing_url if has_journal else None
     try:
         return await queue_depths.depths(settings.amqp_url.get_secret_value(), build_management_client(settings)), None
     except (BrokerAway, Misconfigured) as error:
-        print_notice(f"The queues were not checked: {error}")
+        print_stderr(f"The queues were not checked: {error}")
         return (), error
 
 
@@ -160,7 +160,7 @@ async def _read_available_depths(settings: Settings) -> tuple[Sequence[Depth], P
         with suppress(BrokerAway, Misconfigured):
             queues = await queue_depths.depths(url, None)
         outcome = "Only the counts from the management API are missing" if queues else "The queues were not checked"
-        print_notice(f"{outcome}: {error}")
+        print_stderr(f"{outcome}: {error}")
         return queues, error
 
 

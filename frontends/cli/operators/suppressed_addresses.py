@@ -21,7 +21,7 @@ from frontends.cli.app import (
 )
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import format_stored_timestamp, print_json, print_line, print_list
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from messages.message import normalize_address
 from store.contract import Store, format_db_timestamp
@@ -119,7 +119,7 @@ def _print_result(
     else:
         print_line(f"Restored {count_text}.")
     if not_suppressed:
-        print_notice(f"Not suppressed: {', '.join(not_suppressed)}")
+        print_stderr(f"Not suppressed: {', '.join(not_suppressed)}")
 
 
 async def _find_addresses(store: Store, settings: Settings, filters: Mapping[str, str]) -> list[SuppressedAddress]:

@@ -20,7 +20,7 @@ from frontends.cli.output import (
     print_line,
     print_wrapped,
 )
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_count
 from store.contract import Transaction
 from store.operations import message_history
@@ -56,7 +56,7 @@ async def trace(
         print_json(histories)
         return EXIT_OK if histories else EXIT_FAILURE
     if not histories:
-        print_notice(
+        print_stderr(
             "No message with this ID, number or file name has been received. It may still be "
             "in a queue. Run `pmp status` to check. If the HTTP API rejected it, only the log has it."
         )

@@ -14,7 +14,7 @@ from typing import IO, Final
 
 from frontends.cli.output import ProgressBar, print_json, print_line, progress_bar
 from frontends.command_support.files import open_for_reading, prefix_errors_with_path, read_file_bytes
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.drugs.changes import LoadResult
 from handlers.drugs.strengths import STRENGTHS, parse_strengths_table
 from handlers.drugs.table import DrugFiles, Remark
@@ -73,7 +73,7 @@ def read_stream(file: IO[bytes], name: str, files: DrugFiles, *, quiet: bool) ->
     except Permanent as error:
         raise Permanent(f"{location}: {error.text} Nothing was loaded.", field=error.field) from None
     for skipped_location in skipped:
-        print_notice(f"warning: {skipped_location} was skipped because it has no drug table header.")
+        print_stderr(f"warning: {skipped_location} was skipped because it has no drug table header.")
 
 
 def _read_member(member: Part, lines: Iterator[str], file_name: str, files: DrugFiles, *, is_only_member: bool) -> bool:
@@ -97,7 +97,7 @@ def read_strengths_file(path: Path, *, ndc_digits: int) -> dict[str, Composition
         open_table(file, [STRENGTHS], LIMITS) as opened,
     ):
         for name in opened.left_out:
-            print_notice(f"warning: {name} was skipped because it has no strength table header.")
+            print_stderr(f"warning: {name} was skipped because it has no strength table header.")
         return parse_strengths_table(opened.table, ndc_digits=ndc_digits)
 
 
@@ -118,7 +118,7 @@ def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details
         print_json(document)
         if not details:  # Standard output must contain only the JSON.
             for line in _format_remarks(loaded.remarks, details=False):
-                print_notice(line)
+                print_stderr(line)
         return
     _print_counts(files, loaded_count=loaded.number, dry_run=dry_run)
     for line in _format_remarks(loaded.remarks, details=details):
@@ -127,12 +127,12 @@ def print_report(files: DrugFiles, loaded: LoadResult, *, dry_run: bool, details
 
 def _warn_of_unused_rows(files: DrugFiles, *, loaded_count: int) -> None:
     if files.packages and not (files.has_products or files.bulk or loaded_count):
-        print_notice(
+        print_stderr(
             "warning: package.txt contains only package codes, and their products have not been "
             "loaded. Load it together with product.txt."
         )
     if len(files.examples) > loaded_count and not files.has_products:
-        print_notice("warning: Example drugs were skipped where a real drug has the same NDC.")
+        print_stderr("warning: Example drugs were skipped where a real drug has the same NDC.")
 
 
 def _print_counts(files: DrugFiles, *, loaded_count: int, dry_run: bool) -> None:

@@ -31,7 +31,7 @@ from frontends.cli.program_staff.drug_loads import (
     read_stream,
     read_strengths_file,
 )
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.example_drugs import add_examples
 from handlers.drugs import changes as drug_changes
 from handlers.drugs.derived_fields import complete_drug, read_schedule
@@ -88,7 +88,7 @@ def _report_bulk_failure(error: PmpError, *, is_bulk_expected: bool, dry_run: bo
     text = f"The directory {'would be' if dry_run else 'was'} loaded, but not the bulk ingredients. {error}"
     if is_bulk_expected:
         raise Transient(text) if isinstance(error, Transient) else Permanent(text)
-    print_notice(f"warning: {text}")
+    print_stderr(f"warning: {text}")
 
 
 def _add_bulk_ingredients(files: DrugFiles, settings: Settings, *, quiet: bool) -> PmpError | None:
@@ -202,7 +202,7 @@ async def unknown(
         ),
     )
     if len(report.products) > most:
-        print_notice(f"{len(report.products) - most:,} more are not shown. Increase --most to see them.")
+        print_stderr(f"{len(report.products) - most:,} more are not shown. Increase --most to see them.")
 
 
 def _build_drug_json(drug: Drug) -> dict[str, object]:
@@ -322,12 +322,12 @@ async def strengths(
         corrections = {drug.ndc: drug for drug in updated_drugs}
         await drug_changes.load(store, DrugFiles(corrections=corrections, has_only_strengths=True), now=now())
     if unknown_ndcs:
-        print_notice(
+        print_stderr(
             f"warning: {len(unknown_ndcs)} strengths were not saved because their drugs are not in the drug table "
             f"(the first is {unknown_ndcs[0]}). Run `pmp drugs load`, and then run this command again."
         )
     if unusable_ndcs := sorted(drug.ndc for drug in updated_drugs if not drug.amounts):
-        print_notice(
+        print_stderr(
             f"warning: The new strength of {format_count(len(unusable_ndcs), 'drug')} is implausible, so no dose can be "
             f"calculated (the first is {unusable_ndcs[0]}). Enter milligrams per mL for a liquid, and micrograms per hour "
             "for a patch."

@@ -24,7 +24,7 @@ from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.cli.program_staff.study import plan_study, print_study_summary, write_study
 from frontends.command_support.files import check_writable, open_for_writing, raise_os_errors_as_malformed
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.data_import.exports import TABLES, Lines, Table
 from handlers.measures.study import Study
 from handlers.program.dates import format_count
@@ -125,7 +125,7 @@ async def _export_table(what: What, period: tuple[date, date], file: Path, why: 
     else:
         print_line(f"Wrote {format_count(written_count, 'row')} to {file}.")
     if skipped_count:
-        print_notice(
+        print_stderr(
             f"Skipped: {format_count(skipped_count, 'review')} of patients with no fills, "
             "whose names are not in the database."
         )
@@ -183,7 +183,7 @@ async def _export_documents(folder: Path, why: str, *, json: bool) -> None:
     else:
         print_line(f"Wrote {written} to {folder}.")
     if unreadable_count:
-        print_notice(f"Skipped: {format_count(unreadable_count, 'file')} that cannot be decrypted. Run `pmp prove`.")
+        print_stderr(f"Skipped: {format_count(unreadable_count, 'file')} that cannot be decrypted. Run `pmp prove`.")
 
 
 async def _read_documents(store: Store, keys: Mapping[str, bytes]) -> AsyncIterator[tuple[str, bytes | None]]:
@@ -224,7 +224,7 @@ def create_private_file(file: Path) -> Iterator[IO[str]]:
             os.fsync(out.fileno())
             partial_file.rename(file)
         except (CancelledError, KeyboardInterrupt):
-            print_notice(f"The command was interrupted, so {file} was not created.")
+            print_stderr(f"The command was interrupted, so {file} was not created.")
             raise
         finally:
             partial_file.unlink(missing_ok=True)

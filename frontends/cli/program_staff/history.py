@@ -39,7 +39,7 @@ from frontends.cli.program_staff.history_output import (
 from frontends.cli.replies import print_reply
 from frontends.cli.usage_errors import check_account_id
 from frontends.command_support.files import check_writable, open_for_writing, read_file_bytes
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.patient_report.gaps import list_similar_persons
 from frontends.patient_report.page import answer_page
 from frontends.patient_report.wording import with_time_zone
@@ -343,7 +343,7 @@ async def _show_patient(
     if options.html is not None:
         page = answer_page(answer, criteria, client.account, programme_name=settings.programme_name)
         await asyncio.to_thread(write_page, options.html, page)
-        print_notice(
+        print_stderr(
             f"The page was saved to {options.html}. It contains patient data, so delete it when you no longer need it."
         )
     return EXIT_OK if answer.report else EXIT_FAILURE
@@ -386,13 +386,13 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
     elif answer.outcome != "choose":
         print_missing_report(answer, criteria)
     if answer.outcome == "choose":
-        print_notice("To select a patient without being prompted, run the command again with --choose and the numbers.")
+        print_stderr("To select a patient without being prompted, run the command again with --choose and the numbers.")
     elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
-        print_notice("To include a similar patient's fills, run the command again with --add and the patient's number.")
+        print_stderr("To include a similar patient's fills, run the command again with --add and the patient's number.")
     # A notice is not part of the output that the patient gets.
     if answer.possible_matches is not None or answer.withholding_cases:
         commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches or ())
-        print_notice(f"{answer.text}{commands}")
+        print_stderr(f"{answer.text}{commands}")
 
 
 def write_page(file: Path, page: str) -> None:
@@ -403,7 +403,7 @@ def write_page(file: Path, page: str) -> None:
 
 def _read_choice(candidates: tuple[ListedPerson, ...]) -> tuple[int, ...]:
     """Read numbers from standard input. An empty line or other numbers choose nobody."""
-    print_notice(
+    print_stderr(
         "Enter a number, or several numbers separated by commas if they are the same patient. Leave blank to cancel."
     )
     typed_numbers = {word.strip() for word in sys.stdin.readline().split(",")}

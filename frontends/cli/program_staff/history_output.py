@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from frontends.cli.output import print_line, print_list, print_table, print_wrapped
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.patient_report.fills import amount, drug_name, format_mme_cell, has_days, has_known_end, list_unmatched
 from frontends.patient_report.gaps import describe_cutoff, list_cautions, list_notices, list_older_missing_days
 from frontends.patient_report.page import describe_differences, report_summary
@@ -52,7 +52,7 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
         if relation_to_others:
             print_wrapped(f"{person.no}. {relation_to_others}")
     if answer.text:
-        print_notice(answer.text)
+        print_stderr(answer.text)
 
 
 def print_missing_report(answer: HistoryAnswer, criteria: Criteria) -> None:

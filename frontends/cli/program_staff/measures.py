@@ -14,7 +14,7 @@ from frontends.cli.app import AsJson, ReasonOption, WrongUse, load_site_settings
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line
 from frontends.cli.program_staff.export import create_private_file
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import MEASURES
@@ -72,6 +72,6 @@ async def measures(
         return
     print_line(f"Wrote {format_count(row_count, 'row')} to {file}.")
     for sentence in (*statistics.notes, *statistics.hints):
-        print_notice(sentence)
+        print_stderr(sentence)
     if exact or by_prescriber:
-        print_notice("The file contains unsuppressed small counts. Do not publish it.")
+        print_stderr("The file contains unsuppressed small counts. Do not publish it.")

@@ -18,7 +18,7 @@ from frontends.cli.app import WrongUse
 from frontends.cli.output import ProgressBar, print_json, print_line, progress_bar
 from frontends.command_support.files import prefix_errors_with_path
 from frontends.command_support.sorting import LineSorter
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.portal.us_states import US_STATES
 from handlers.measures.quarters import DateRange
 from handlers.measures.study import Study, StudyReader, StudySummary
@@ -135,7 +135,7 @@ def print_study_summary(study: Study, summary: StudySummary, file: Path, *, json
         )
         print_line(f"Key fingerprint: {study.key.fingerprint}. Only files with this fingerprint have the same codes.")
         for note in summary.notes:
-            print_notice(note)
-    print_notice(_NOT_ANONYMOUS)
+            print_stderr(note)
+    print_stderr(_NOT_ANONYMOUS)
     if study.has_treatment_programs:
-        print_notice("The file includes opioid treatment programs, whose records 42 CFR Part 2 protects.")
+        print_stderr("The file includes opioid treatment programs, whose records 42 CFR Part 2 protects.")

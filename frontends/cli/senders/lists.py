@@ -18,7 +18,7 @@ from frontends.cli.bulk_actions import build_operator_app_id
 from frontends.cli.output import format_table_time, print_json, print_list, print_table
 from frontends.cli.replies import print_reply
 from frontends.cli.usage_errors import check_account_id
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.patient_report.wording import format_inline_date
 from frontends.patient_report.wording import readable as readable_name
 from handlers.lists.owners import READERS
@@ -68,7 +68,7 @@ async def lists(
     options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
     if name is None:
         if any(options.values()):
-            print_notice("warning: The options have no effect without the name of a list.")
+            print_stderr("warning: The options have no effect without the name of a list.")
         _print_available_lists(json=json)
         return EXIT_OK
     named_people = [person for person in people.values() if person]
@@ -78,7 +78,7 @@ async def lists(
     if is_own_list and (state or search):
         raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
     if is_own_list and on_behalf_of:
-        print_notice("warning: --on-behalf-of has no effect without --as and the delegate's account.")
+        print_stderr("warning: --on-behalf-of has no effect without --as and the delegate's account.")
     request_fields = {field: value or None for field, value in options.items()}
     settings = load_site_settings()
     async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
@@ -116,7 +116,7 @@ def _print_readers(name: str) -> None:
     """Say which option a list needs. Similar lists are included, because staff have their own, such as ``open_tickets``."""
     for row in _describe_lists():
         if name in row["list"]:
-            print_notice(f"The list {row['list']} is for {row['reader']}.")
+            print_stderr(f"The list {row['list']} is for {row['reader']}.")
 
 
 def _print_available_lists(*, json: bool) -> None:
@@ -158,7 +158,7 @@ def _show(page: ListPage) -> None:
     rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
     print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
     if page.next:
-        print_notice(f"To see more, add --after '{page.next}'.")
+        print_stderr(f"To see more, add --after '{page.next}'.")
 
 
 def _format_cell(value: object) -> object:

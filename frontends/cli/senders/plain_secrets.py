@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 
 from frontends.cli.app import open_existing_store
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.http_api.request_secrets import RequestSecrets
 from messages.codec import Limits, decode
 from messages.envelope import Envelope
@@ -39,7 +39,7 @@ async def seal_secrets(envelope: Envelope, settings: Settings) -> bytes:
 def _fill_sample_placeholders(model: type[Message], body: bytes) -> bytes:
     filled_body = replace_placeholders(model, body)
     if filled_body != body:
-        print_notice(f"The sample's placeholders are sent as the secrets that `pmp kinds show {model.kind}` prints.")
+        print_stderr(f"The sample's placeholders are sent as the secrets that `pmp kinds show {model.kind}` prints.")
     return filled_body
 
 

@@ -27,7 +27,7 @@ from frontends.cli.senders.kinds import KindName, find_model
 from frontends.cli.senders.plain_secrets import seal_secrets
 from frontends.command_support.files import prefix_errors_with_path, read_file_bytes
 from frontends.command_support.sending import warn_if_no_reply
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.answer import Answer
 from messages.envelope import JSON, Envelope
 from messages.errors import BrokerAway, Invalid, Permanent
@@ -105,7 +105,7 @@ def _explain_how_to_repeat(message_id: str) -> Iterator[None]:
     try:
         yield
     except (BrokerAway, CancelledError):
-        print_notice(
+        print_stderr(
             "The message may have been received. Repeat the command with --message-id "
             f"{message_id} so that it is processed only once."
         )

@@ -35,7 +35,7 @@ from frontends.command_support.files import (
     raise_os_errors_as_malformed,
 )
 from frontends.command_support.sending import submit_file
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from handlers.dispensing.checks.parsing import build_file_rules
 from messages.answer import Answer
 from messages.asap.reader import check_file
@@ -105,7 +105,7 @@ async def submit(
         if files:
             raise WrongUse("Specify either files or --watch with one folder. Nothing was sent.")
         if message_id or gzip is not None or json:  # A refusal would stop a watch that a site already runs this way.
-            print_notice("warning: --message-id, --gzip, --no-gzip and --json have no effect with --watch.")
+            print_stderr("warning: --message-id, --gzip, --no-gzip and --json have no effect with --watch.")
         return await _watch_folder(watch, timeout_seconds)
     if not files:
         raise WrongUse("Specify at least one file.")
@@ -154,9 +154,9 @@ def _report_unfinished_files(results: Sequence[Report]) -> None:
     for result in results:
         if result["status"] == "unknown":
             advice = f"Resend it with --message-id {result['message_id']} so that it is processed only once."
-            print_notice(f"{result['file_name']} may have been received. {advice}")
+            print_stderr(f"{result['file_name']} may have been received. {advice}")
     if unsent_names := [str(result["file_name"]) for result in results if result["status"] == "not_sent"]:
-        print_notice(f"Not sent: {', '.join(unsent_names)}.")
+        print_stderr(f"Not sent: {', '.join(unsent_names)}.")
 
 
 async def _watch_folder(folder: Path, timeout_seconds: float) -> int:

@@ -24,7 +24,7 @@ from frontends.cli.senders.watched_folder import (
 )
 from frontends.command_support.files import pack_file
 from frontends.command_support.sending import submit_file
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from messages.answer import Answer
 from messages.errors import BrokerAway, Malformed
 from messages.files.uploads import derive_message_id
@@ -47,7 +47,7 @@ class _ProblemReporter:
     def report(self, problem: str) -> None:
         self._current.add(problem)
         if problem not in self._previous:
-            print_notice(problem)
+            print_stderr(problem)
 
     def end_scan(self) -> None:
         self._previous, self._current = self._current, set()
@@ -118,7 +118,7 @@ def _save_report(version: FileVersion, text: str, summary: str) -> None:
         write_report(version, text)
     except OSError as error:
         version.is_given_up = True  # Without a report, it would be sent after every scan.
-        print_notice(
+        print_stderr(
             f"The file status report for {_replace_control_characters(version.file.name)} "
             f"cannot be written: {error.strerror}."
         )

@@ -9,7 +9,7 @@ from cyclopts import Parameter
 
 from frontends.cli.app import load_environment_settings, require_broker_url
 from frontends.cli.output import print_json
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.site_file import with_running_site_settings
 from frontends.portal.routing import sent_kinds
 from frontends.servers.portal import run_portal
@@ -36,10 +36,10 @@ def portal(
     settings = with_running_site_settings(load_environment_settings(level=logging.INFO), is_portal=True)
     require_broker_url(settings)  # This raises an error if no broker is set.
     for warning in list_ineffective_settings(settings, now()):
-        print_notice(f"warning: {warning}")
+        print_stderr(f"warning: {warning}")
 
     def on_ready() -> None:
         tune_interpreter()
-        print_notice(f"Ready: portal at {settings.portal_url}")
+        print_stderr(f"Ready: portal at {settings.portal_url}")
 
     run_to_end(run_portal(settings, on_ready=on_ready))

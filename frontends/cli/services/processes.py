@@ -15,7 +15,7 @@ from frontends.cli.app import (
     warn_about_settings,
 )
 from frontends.cli.output import print_line
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.site_file import forget_site_variables
 from frontends.servers.web import web_services
 from workers.bootstrap import ROLES, Role
@@ -100,7 +100,7 @@ def _start_roles(*roles: Role) -> None:
         tune_interpreter()
         if roles == ("scheduler",):  # All its work is bulk work, so it needs no second process.
             lower_priority()
-        print_notice(f"Ready: {', '.join(roles)}.")
+        print_stderr(f"Ready: {', '.join(roles)}.")
 
     # ``BULK_COMMAND`` starts a second process for bulk work.
     run_to_end(run_roles(settings, roles, web_services=web_services, on_ready=on_ready, bulk_command=BULK_COMMAND))

@@ -16,7 +16,7 @@ from cyclopts import Parameter
 
 from frontends.cli.app import AsJson, load_site_settings, require_broker_url
 from frontends.cli.output import print_json, print_line
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from frontends.local.sftp import require_sftp
 from frontends.sftp.spool import SpoolEntry, list_entries
 from handlers.program.dates import format_age
@@ -50,12 +50,12 @@ def _serve(settings: Settings) -> None:
     require_sftp()
     require_broker_url(settings)
     for warning in list_ineffective_settings(settings, factory.now()):
-        print_notice(f"warning: {warning}")
+        print_stderr(f"warning: {warning}")
     from frontends.servers.sftp import run_sftp  # noqa: PLC0415 - it needs the optional SFTP library
 
     def on_ready(fingerprints: Sequence[str]) -> None:
         tune_interpreter()  # This adjusts garbage collection and thread switching, now that startup is over.
-        print_notice(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
+        print_stderr(f"Ready: SFTP at {settings.sftp_listen}. Host keys: {', '.join(fingerprints)}")
 
     run_to_end(run_sftp(settings, on_ready=on_ready))
 

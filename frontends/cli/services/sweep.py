@@ -24,7 +24,7 @@ from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line, print_wrapped
 from frontends.cli.services._job_preview import JobPreview, preview_job, print_preview
 from handlers.program.dates import format_count
-from handlers.sweeps import AnySweep, ChoreSweep, sweeps
+from handlers.sweeps import AnySweep, CleanupSweep, sweeps
 from messages.values.date_display import format_date
 from messages.values.suggestions import ask_if_meant, suggest_names
 from workers.factory import build_programme, build_renderer, now
@@ -99,7 +99,7 @@ def _print_sweep_result(job: AnySweep, day: date, count: int | None, *, json: bo
     elif count is None:
         print_line(f"{name} has already run for {format_date(day)}. Nothing was changed.")
         print_line("To see its emails, add --dry-run --show.")
-    elif isinstance(job, ChoreSweep):  # a maintenance job, which counts rows instead of emails
+    elif isinstance(job, CleanupSweep):  # a maintenance job, which counts rows instead of emails
         print_line(f"{name} ran for {format_date(day)}: {format_count(count, 'row')} checked.")
     else:
         print_line(

@@ -12,7 +12,7 @@ from frontends.cli.app import (
     open_existing_store,
 )
 from frontends.cli.output import ProgressBar, print_json, print_line, progress_bar
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 from store.contract import Store
 from store.engines import age
 from store.reviews import projection_progress
@@ -42,7 +42,7 @@ async def migrate(*, json: AsJson = False) -> None:
         if is_new and url:  # The broker's virtual host may already belong to another database.
             conflict = await flag_new_database_if_host_in_use(store, url)
             if conflict:
-                print_notice(f"warning: No process will start. {conflict.sentence}")
+                print_stderr(f"warning: No process will start. {conflict.sentence}")
     if json:
         print_json({"applied": applied})
     else:

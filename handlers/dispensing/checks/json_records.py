@@ -176,7 +176,7 @@ class RecordChecks:
             for ingredient in record.ingredients
         )
 
-    def content(self, record: Record, original: str, *, said_at: str) -> Content:
+    def content(self, record: Record, original: str, *, reported_at: str) -> Content:
         """Return the values to store for a record. ``original`` is its text as it was sent (rule 50).
 
         A record is stored under the first number that its dispenser has: the DEA number, the NPI, or the number from the
@@ -213,7 +213,7 @@ class RecordChecks:
             original,
             "",  # warnings
             1,  # revision
-            said_at,  # The time at which the sender created the record.
+            reported_at,  # The time at which the sender created the record.
             "",  # The flags, such as late or exempt, are set by later checks.
             self.ingredients(record),
         )

@@ -53,7 +53,7 @@ class _ListReader:
         record = normalize_record(sent)
         pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
         self.digest.add_record(original)
-        content = self._checks.content(record, original, said_at=self._created_at)
+        content = self._checks.content(record, original, reported_at=self._created_at)
         findings = self._checks.findings(record, content, is_as_sent=record is sent)
         faults = self._report(findings, record, content, pharmacy, line) if findings else ()
 

@@ -119,7 +119,7 @@ async def _find_missing(
 def _was_overtaken(fills_of_records: Sequence[Sequence[StoredFill]], created_at: str) -> bool:
     """Return whether a copy of the file or a later export has arrived, as all of its readable records show."""
     return bool(fills_of_records) and all(
-        any(max(fill.said_at, fill.confirmed_at) >= created_at for fill in fills) for fills in fills_of_records
+        any(max(fill.reported_at, fill.confirmed_at) >= created_at for fill in fills) for fills in fills_of_records
     )
 
 
@@ -169,7 +169,7 @@ def _find_unapplied_records(
 
 def _has_taken_effect(record: AwaitedRecord, revision_text: str | None, fill: StoredFill, created_at: str) -> bool:
     """Return whether a stored fill is already as a record asks, or was changed after the record's file was created."""
-    if fill.said_at > created_at:
+    if fill.reported_at > created_at:
         return True
     wanted_state = "voided" if record.status == "void" else "active"
     may_have_quantity = not record.quantity or record.quantity == fill.quantity  # It is empty if it was unreadable.

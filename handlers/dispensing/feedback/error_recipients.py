@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from datetime import timedelta
 
-from handlers.context import Context, Programme
+from handlers.context import Context, ProgramSettings
 from handlers.dispensing.checks.parsing import build_check_rules
 from handlers.dispensing.feedback.report_recipients import find_failure_recipients, find_sender_contact
 from handlers.dispensing.feedback.reports import get_pharmacy_number
@@ -126,7 +126,7 @@ def _may_correct(context: Context, sender: str, dispenser: Dispenser | None) -> 
     return build_check_rules(context.policy, context.today).severity("R21.submitter") != "error"
 
 
-def _may_send(programme: Programme, sender: str) -> bool:
+def _may_send(programme: ProgramSettings, sender: str) -> bool:
     """Return whether the sender may send records at all (rule 61). A process without a list of publishers does not know."""
     table = programme.publishers
     if not table:

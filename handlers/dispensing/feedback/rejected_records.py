@@ -51,7 +51,7 @@ async def open_errors(
     opened, fills = [], []
     for error in errors:
         records = matching[error.key]
-        on_file = [record for record in records if record.said_at <= created_at]
+        on_file = [record for record in records if record.reported_at <= created_at]
         goal = goals.get(error) or Goal(error.awaited.status, read_valid_values(error.text, error.invalid_fields))
         status, wanted, replaced, is_gone = goal
         known_quantities = chain((record.quantity for record in on_file), sent_quantities[error.key])
@@ -96,7 +96,7 @@ def _list_newer_changes(records: Sequence[StoredRecord], created_at: str) -> lis
     """Return what submissions that were created after a time have done to some records."""
     changes = []
     for record in records:
-        if record.said_at > created_at:
+        if record.reported_at > created_at:
             status = "void" if record.state == "voided" else ""  # An active record does not say whether it was revised.
             changes.append(Change(status, record.quantity))
         elif record.confirmed_at > created_at:

@@ -35,8 +35,7 @@ def get_pharmacy_number(pharmacy: Mapping[str, Any]) -> str:
 def build_outcome(result: Mapping[str, Any]) -> Done:
     """Return the outcome that a report states, or raise it."""
     if result.get("status") == "refused":
-        # ``is_kept`` commits the handler's writes despite the refusal.
-        raise Refuse(result["code"], result["text"], is_kept=True, result=result)
+        raise Refuse(result["code"], result["text"], keeps_writes=True, result=result)
     code = result.get("code")  # reports of earlier versions have neither status nor code
     return Done(result, status=result.get("status", "accepted"), code=code, text=result["text"] if code else None)
 

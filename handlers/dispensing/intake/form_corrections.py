@@ -62,7 +62,7 @@ async def complete_correction(context: _Context, contact: str) -> ParsedSubmissi
     if changes_patient and context.message.patient_change is None:
         if has_portal_stopped_waiting(context):
             mail_refused_fill(context, contact, stored.prescription_number, advice=_OTHER_PATIENT)
-        raise Refuse("other_patient", _OTHER_PATIENT, field="patient_change", is_kept=True)
+        raise Refuse("other_patient", _OTHER_PATIENT, field="patient_change", keeps_writes=True)
 
     is_same_drug = typed.get("DSP08", stored.product_id) == stored.product_id
     outdated = _list_outdated(typed, on_file, is_same_drug, context.message.patient_change == "other_patient")

@@ -70,7 +70,7 @@ async def refuse_unless_all_apply(
             context, as_failed, dry_run, counts=(), sources=registrations, file_name=file_name, contact=contact
         )
     result = build_result(dry_run.report, counts=())
-    raise Refuse("file_failed", dry_run.report.text, is_kept=needs_email, result=result)
+    raise Refuse("file_failed", dry_run.report.text, keeps_writes=needs_email, result=result)
 
 
 def _mark_as_failed(submission: ParsedSubmission, errors: ErrorCollector) -> ParsedSubmission:

@@ -15,7 +15,7 @@ from messages.errors import Invalid
 def validate_record(message: DispensationRecordSubmitted, rules: CheckRules) -> list[JsonValue]:
     """Return the record's warnings, or raise ``Invalid`` with the errors for which the workers would reject it."""
     record, checks = normalize_record(message), RecordChecks(rules)
-    content = checks.content(record, original="", said_at="")
+    content = checks.content(record, original="", reported_at="")
     faults = build_faults(rules, [*dispenser_findings(record.dispenser), *checks.findings(record, content)], record)
     outcome = build_reply("stored", faults)
     if isinstance(outcome, Refuse):

@@ -146,7 +146,7 @@ async def backdate_to_first_attempt(context: AnyContext, read: ParsedSubmission,
     def backdate(content: Content) -> Content:
         is_tie = change_times.get(content.identity) == created_at
         timestamp = just_before if is_tie else created_at
-        return content if content.said_at == timestamp else content._replace(said_at=timestamp)
+        return content if content.reported_at == timestamp else content._replace(reported_at=timestamp)
 
     runs = tuple(replace(run, contents=[backdate(content) for content in run.contents]) for run in read.runs)
     errors = _drop_corrected_errors(read.errors, change_times)

@@ -103,7 +103,7 @@ async def store_submission(
     await email_status_report(attempt, result.counts)
     summary = {name: value for name, value in reply.items() if name != "faults"}  # Faults are errors and warnings.
     context.publish("submission.processed", summary)
-    return build_outcome(reply)  # If nothing was accepted, this raises ``Refuse`` with ``is_kept``.
+    return build_outcome(reply)  # If nothing was accepted, this raises ``Refuse`` with ``keeps_writes``.
 
 
 def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:

@@ -76,7 +76,7 @@ async def track_contacts(
 
 def _notify_previous_contacts(context: AnyContext, previous: ContactList, change: ContactChange) -> None:
     # One import can change several dispensers that share a contact.
-    occasion = f"{context.occasion}:{previous.dispenser}"
+    dedup_key = f"{context.dedup_key}:{previous.dispenser}"
     for address in sorted(previous.addresses):
         template_vars: dict[str, JsonValue] = {
             "pharmacy": previous.name,
@@ -85,4 +85,4 @@ def _notify_previous_contacts(context: AnyContext, previous: ContactList, change
             "status": "removed" if address in change.removed else "kept",
             "changed_at_text": format_local_datetime(change.changed_at, context.policy),
         }
-        context.notify("submission.contacts_changed", address, template_vars, occasion=occasion)
+        context.notify("submission.contacts_changed", address, template_vars, dedup_key=dedup_key)

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from handlers.context import Context, HandlerContext, Programme
+from handlers.context import Context, HandlerContext, ProgramSettings
 from handlers.dispensing.registry.contact_changes import refuse_own_address
 from handlers.dispensing.registry.dispensers import UNKNOWN as DISPENSER_UNKNOWN
 from handlers.outcomes import DONE, Done, Refuse
@@ -30,7 +30,7 @@ _RECORD_MESSAGE_KINDS = frozenset(
 )
 
 
-def configured_senders(programme: Programme) -> Sequence[str]:
+def configured_senders(programme: ProgramSettings) -> Sequence[str]:
     """Return the broker users of the settings that may send records."""
     table = programme.publishers
     return sorted(user for user in table if not _RECORD_MESSAGE_KINDS.isdisjoint(table.kinds_of(user)))

@@ -36,7 +36,9 @@ async def record_origin(context: AnyContext, outcome: Outcome) -> list[AuditEntr
 
 def _is_recorded_refusal(message: Message, outcome: Outcome) -> bool:
     """Return whether the message is a query that was rejected, and whose handler has stored that for audits."""
-    return isinstance(outcome, Refuse) and outcome.is_kept and message.rights is not None and message.rights.is_query
+    return (
+        isinstance(outcome, Refuse) and outcome.keeps_writes and message.rights is not None and message.rights.is_query
+    )
 
 
 def _asks_for_access(message: Message) -> bool:

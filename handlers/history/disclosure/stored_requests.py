@@ -71,7 +71,6 @@ async def require_own_request(context: HandlerContext[Any]) -> Request:
 
 async def record_foreign_request(context: HandlerContext[Any], text: str) -> Refuse:
     """Record that a user asked for the report of a request that is not theirs, so that audits list it (rules 24, 124)."""
-    # ``is_kept`` commits the handler's writes although the message is refused.
-    refusal = Refuse("request_unknown", text, field="request_id", is_kept=True)
+    refusal = Refuse("request_unknown", text, field="request_id", keeps_writes=True)
     await record_refused_query(context, refusal, context.message.requester, on_behalf_of=None)
     return refusal

@@ -34,13 +34,13 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
     investigator = await accounts.get(context.tx, request.requester_id) if request else None
     if request is None or investigator is None:
         raise _NOT_PENDING
-    occasion = request.request_id
+    dedup_key = request.request_id
     # All workers read this queue, so a take-back can overtake its approval. Every take-back is also a denial, so it then
     # denies the pending request, and the approval fails.
     is_pending = request.state == "received"
     if message.takes_back and not is_pending:
         await _take_back(context, request)
-        occasion = f"{request.request_id}:taken back"
+        dedup_key = f"{request.request_id}:taken back"
     else:
         await _decide(context, request)
     template_context = {
@@ -49,7 +49,7 @@ async def decided(context: HandlerContext[HistoryRequestDecided]) -> Done:
         "asked_at_text": format_local_datetime(request.asked_at, context.policy),
     }
     if investigator.is_open:  # A closed account's address may be someone else's by now.
-        context.notify("history.decided", investigator.email, template_context, occasion=occasion)
+        context.notify("history.decided", investigator.email, template_context, dedup_key=dedup_key)
     return DONE
 
 

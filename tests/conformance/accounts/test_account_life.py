@@ -10,7 +10,7 @@ from typing import Any, cast
 
 import pytest
 
-from handlers.context import PrepareContext, Programme
+from handlers.context import PrepareContext, ProgramSettings
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.registry import handlers
 from messages.account import (
@@ -152,7 +152,7 @@ async def test_rules_20_21_23_suspensions_and_their_causes(bench: HandlerBench) 
 
 
 async def _history(tx: Transaction) -> list[str]:
-    rows = await tx.rows("every.account_history", after=0, most=1000)
+    rows = await tx.rows("every.account_history", after=0, limit=1000)
     return [row["what"] for row in reversed(rows) if row["account_id"] == "REG-1"]
 
 
@@ -177,7 +177,7 @@ class Races:
     """Two processes with their own connections, which change one account."""
 
     stores: Sequence[Store]
-    programme: Programme
+    programme: ProgramSettings
     number: int = 0
     conflicts: int = 0
 

@@ -198,7 +198,7 @@ async def test_an_import_brings_further_numbers_and_the_export_has_them(office):
 
     async def exported(tx):
         table = TABLES["accounts"]
-        found = await tx.rows("exports.accounts", no=0, most=10)
+        found = await tx.rows("exports.accounts", no=0, limit=10)
         return dict(zip(table.header, (await table.lines_of(tx, found, OFFICE.policy))[-1], strict=True))
 
     cells = await office.store.read(exported)

@@ -291,7 +291,7 @@ async def test_a_pharmacy_wins_under_each_of_its_numbers(operator, reports_as, i
     assert "imported" not in await operator.active("marks")
     start = dict.fromkeys(Content._fields[:6], "") | {"fill_number": 0, "partial_fill": 0}
     exported = await operator.portal.store.read(
-        lambda tx: tx.rows("exports.fills", **start, from_on="2026-01-01", to_on="2026-12-31", most=20)
+        lambda tx: tx.rows("exports.fills", **start, from_on="2026-01-01", to_on="2026-12-31", limit=20)
     )
     assert [line["dispenser"] for line in exported if line["original"]] == [reports_as] * 4
 

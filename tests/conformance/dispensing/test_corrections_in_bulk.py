@@ -26,7 +26,7 @@ pytestmark = pytest.mark.long
 OTHER_PHARMACY = {"PHA03": "AS1234563", "PHA04": "OTHER PHARMACY"}
 RECORD = Content(
     "AB1234563", "1", "2026-06-12", 0, "30", 0, "active", "2026-06-15", "2026-06-10", 10, "00093005801", "AB1234563",
-    "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", "DSP", "", said_at="2026-06-15T10:00:00.000000Z",
+    "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", "DSP", "", reported_at="2026-06-15T10:00:00.000000Z",
 )  # fmt: skip
 
 
@@ -64,7 +64,7 @@ async def test_ten_times_the_records_take_no_more_statements(store, statements, 
 
 
 def draw_steps(chance, seq):
-    said_at = f"2026-06-15T{chance.randrange(10, 14)}:00:00.000000Z"
+    reported_at = f"2026-06-15T{chance.randrange(10, 14)}:00:00.000000Z"
     steps = []
     for run in range(chance.randint(1, 8)):
         days_supply, last_name = chance.choice((10, 20)), chance.choice(("EXAMPLE", "OTHER"))
@@ -75,7 +75,7 @@ def draw_steps(chance, seq):
             patient_born_on=chance.choice(("1980-01-01", "1970-01-01")),
             original=f"DSP {days_supply} {last_name}",
             marks=chance.choice(("", "late")),
-            said_at=said_at,
+            reported_at=reported_at,
         )
         steps.append(build_step(content, chance.choice(("new", "revise", "void")), seq, run))
     return steps
@@ -96,7 +96,7 @@ async def play(store, seed, *, is_one_by_one):
             for batch in [[step] for step in steps] if is_one_by_one else [steps]:
                 results += await apply_steps(tx, batch, now=NOW, seq=seq, stores_unknown=bool(seed % 2))
         records = sorted(map(tuple, await tx.rows("every.dispensations")))
-        versions = await tx.rows("every.dispensation_versions", after=0, most=1000)
+        versions = await tx.rows("every.dispensation_versions", after=0, limit=1000)
         by_record = sorted(versions, key=lambda version: version["prescription_number"])
         raise RollBack(results, records, [tuple(version)[1:] for version in by_record])
 

@@ -9,7 +9,7 @@ from itertools import count, product
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -30,7 +30,7 @@ from workers.consumer.quarantine import Delivery, Quarantine
 NOON = datetime(2026, 6, 15, 16, 0, 0, 300_000, tzinfo=UTC)
 SECOND, MINUTE, HOUR, RIGHT = timedelta(seconds=1), timedelta(minutes=1), timedelta(hours=1), timedelta(0)
 SENDERS = dict.fromkeys("abcdefgh", ("dispensation.*",))
-PROGRAMME = Programme(Policy(), Vault({}), (), publishers=Publishers(SENDERS, dict.fromkeys(SENDERS, GROUPS)))
+PROGRAMME = ProgramSettings(Policy(), Vault({}), (), publishers=Publishers(SENDERS, dict.fromkeys(SENDERS, GROUPS)))
 QUEUE, WAYS = "pmp.files", ("file", "list", "single")
 CHANGES = {"void": ("voided", 10), "revise": ("active", 20)}
 STEPS = {"voided": [("new", 10), ("revise", 20), ("void", 20)], "active": [("new", 10), ("void", 10), ("new", 20)]}

@@ -7,7 +7,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.help_desk import states
 from handlers.outcomes import Defer, Done, Outcome, Refuse
 from handlers.registry import handlers
@@ -29,7 +29,9 @@ NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
 _numbers = SerialNumbers()
 
 
-async def _send(store: Store, message: Message, now: datetime = NOW, programme: Programme | None = None) -> Outcome:
+async def _send(
+    store: Store, message: Message, now: datetime = NOW, programme: ProgramSettings | None = None
+) -> Outcome:
     body, _ = encode(message)
     envelope = Envelope(f"m{next(_numbers)}", message.kind, "portal", body)
     known = programme or example_programme()
@@ -73,7 +75,10 @@ async def test_rule_75_every_act_in_every_state_of_a_ticket(
     before = await _ticket(store)
     assert before.state == state
     outcome = await _send(store, ticket_acts()[act], NOW + timedelta(days=days))
-    after, past = await _ticket(store), await store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))
+    after, past = (
+        await _ticket(store),
+        await store.read(lambda tx: tx.rows("every.ticket_history", after=0, limit=1000)),
+    )
     expected = states.NEXT_TICKET_STATE[state][act]
     if expected == "open" and state != "open" and days > 14:
         assert isinstance(outcome, Refuse)
@@ -110,7 +115,7 @@ async def test_rule_25_every_act_in_every_state_of_a_case(store: Store, state: c
     outcome = await _send(store, conduct_acts()[act])
     after = await store.read(lambda tx: conduct.get(tx, "C-1"))
     assert after is not None
-    past = await store.read(lambda tx: tx.rows("every.conduct_history", after=0, most=1000))
+    past = await store.read(lambda tx: tx.rows("every.conduct_history", after=0, limit=1000))
     expected = states.NEXT_CASE_STATE[state][act]
     if isinstance(expected, Refuse):
         assert (outcome, after) == (expected, before)
@@ -155,8 +160,8 @@ async def test_rule_25_many_events_raise_one_case_a_day(store: Store) -> None:
     day = NOW.date()
 
     async def raised(ground: str = "query_without_case", about: str = "REG-1", days: int = 0) -> bool:
-        occasion = f"{ground}:{about}:{day + timedelta(days=days)}"
-        report = Complaint(f"raised-{occasion}", "unauthorised_use", "A query without a case.", occasion=occasion)
+        dedup_key = f"{ground}:{about}:{day + timedelta(days=days)}"
+        report = Complaint(f"raised-{dedup_key}", "unauthorised_use", "A query without a case.", dedup_key=dedup_key)
         return await store.write(lambda tx: conduct.insert(tx, report, year=day.year, now=NOW, seq=1)) is not None
 
     assert [await raised() for _ in range(3)] == [True, False, False]

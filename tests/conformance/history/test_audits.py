@@ -120,7 +120,7 @@ async def test_each_try_to_get_the_report_of_another_user_is_listed(office):
         HistoryPersonChosen(**asked, persons=(1,)),
     ):
         refusal = await office.send(message)
-        assert (refusal.code, refusal.is_kept, refusal.result) == ("request_unknown", True, None)
+        assert (refusal.code, refusal.keeps_writes, refusal.result) == ("request_unknown", True, None)
     assert rows(await by_user(office, "BO")) == [("BO", "refused", "request_unknown", None)] * 3
 
 

@@ -59,7 +59,9 @@ async def count_warnings(office, worker):
     """Return the numbers of cautions and of operator alerts about held fills."""
     report = await request_report(office, worker)
     snapshot = await office.store.read(lambda tx: take_snapshot(tx, office.programme.policy, office.now))
-    alerts = [alert for alert in snapshot.needs if "reports warn that fills" in alert.detail and alert.urgency == "now"]
+    alerts = [
+        alert for alert in snapshot.alerts if "reports warn that fills" in alert.detail and alert.urgency == "now"
+    ]
     return [caution.code for caution in report.cautions].count("records_held"), len(alerts)
 
 

@@ -52,7 +52,7 @@ async def test_a_rebuild_is_not_taken_for_complete_when_the_inbox_has_forgotten_
     assert report.complete_to < report.made_at
     await office.store.write(partial(runs_well, now=office.now))
     snapshot = await office.store.read(partial(take_snapshot, policy=office.programme.policy, now=office.now))
-    assert [alert.about for alert in snapshot.needs if alert.name == "backlog_late"] == ["projection"]
+    assert [alert.about for alert in snapshot.alerts if alert.name == "backlog_late"] == ["projection"]
 
 
 @dataclass

@@ -24,7 +24,7 @@ QUERY = "store.dispensing.drugs.count_submitted"
 
 async def read_alerts(store, now):
     snapshot = await store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, now))
-    return [alert.detail for alert in snapshot.needs if alert.name == "section_unavailable"]
+    return [alert.detail for alert in snapshot.alerts if alert.name == "section_unavailable"]
 
 
 async def send_email(store, now):

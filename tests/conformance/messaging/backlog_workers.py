@@ -6,7 +6,7 @@ from datetime import UTC, datetime
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -24,7 +24,7 @@ from workers.consumer.quarantine import Delivery, Quarantine
 
 QUEUE, KIND = "pmp.files", "dispensation.file_submitted"
 SENDERS = dict.fromkeys("abc", ("dispensation.*",))
-PROGRAMME = Programme(Policy(), Vault({}), (), publishers=Publishers(SENDERS, dict.fromkeys(SENDERS, GROUPS)))
+PROGRAMME = ProgramSettings(Policy(), Vault({}), (), publishers=Publishers(SENDERS, dict.fromkeys(SENDERS, GROUPS)))
 MONDAY_NIGHT = datetime(2026, 6, 16, 3, 50, tzinfo=UTC)
 """Ten minutes before Friday's fills are late in Connecticut."""
 

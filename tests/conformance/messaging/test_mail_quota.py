@@ -69,7 +69,7 @@ class QuotaRelay:
 
     async def alerts(self):
         snapshot = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, self.policy, self.now))
-        return {alert.name: alert.urgency for alert in snapshot.needs if alert.name.startswith("mail")}
+        return {alert.name: alert.urgency for alert in snapshot.alerts if alert.name.startswith("mail")}
 
 
 @pytest.fixture

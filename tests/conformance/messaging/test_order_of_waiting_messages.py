@@ -9,7 +9,7 @@ from datetime import timedelta
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -27,7 +27,7 @@ from workers.consumer.processor import Processor
 
 pytestmark = pytest.mark.concurrent
 
-PROGRAMME = Programme(
+PROGRAMME = ProgramSettings(
     Policy(), Vault({}), ("a@example.org",), publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS})
 )
 ACTS = ("escalated", "answered", "resolved", "closed", "reopened", "assigned")

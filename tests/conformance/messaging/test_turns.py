@@ -353,7 +353,7 @@ async def test_operators_see_the_backlog(start, clock):
 
     async def needed():
         found = await worker.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), clock()))
-        return {one.name for one in found.needs} & {"backlog_late", "retries_overdue"}
+        return {one.name for one in found.alerts} & {"backlog_late", "retries_overdue"}
 
     assert await needed() == set()
     clock.later(minutes=31)

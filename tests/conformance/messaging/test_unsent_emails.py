@@ -43,7 +43,7 @@ async def rerender(store, now):
 
 async def describe_alerts(store, now):
     snapshot = await store.read(lambda tx: take_snapshot(tx, Policy(), now))
-    return {alert.about: alert.detail for alert in snapshot.needs if alert.name == "mail_held"}
+    return {alert.about: alert.detail for alert in snapshot.alerts if alert.name == "mail_held"}
 
 
 async def states(store):
@@ -83,7 +83,7 @@ async def test_rejected_recipients_are_logged_with_the_code_but_without_the_addr
 async def test_a_rejected_recipient_is_shown_and_can_be_retried_at_once_however_often(relay):
     async def list_shown():
         snapshot = await relay.store.read(lambda tx: take_snapshot(tx, Policy(), relay.now))
-        assert not [alert.name for alert in snapshot.needs if "mail" in alert.name or "bounce" in alert.name]
+        assert not [alert.name for alert in snapshot.alerts if "mail" in alert.name or "bounce" in alert.name]
         return [reply[:9] for reply in snapshot.status.recheck_replies]
 
     await relay.stage(2)

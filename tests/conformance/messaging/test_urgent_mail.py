@@ -30,13 +30,13 @@ async def settle(store, mail, state, due_at=NOW):
     await store.write(lambda tx: outbox.settle_all(tx, [outcome], "relay", NOW))
 
 
-async def tell(store, state, occasion=1, need="part_fails"):
+async def tell(store, state, dedup_key=1, need="part_fails"):
     mail = OutgoingMessage(
         "mail",
         "administrators.need",
         "ops@example.org",
         {"state": state},
-        key=f"administrators.need:{need}:{state}:{occasion}",
+        key=f"administrators.need:{need}:{state}:{dedup_key}",
     )
     await store.write(lambda tx: outbox.stage_all(tx, [mail], NOW))
 
@@ -91,8 +91,8 @@ async def test_of_one_need_only_the_newest_mail_is_sent(store):
     await tell(store, "now")
     await settle(store, *await lease(store), "sent")
     await tell(store, "now", need="sweep_missed")
-    for state, occasion in (("over", 1), ("now", 2), ("over", 2)):
-        await tell(store, state, occasion)
+    for state, dedup_key in (("over", 1), ("now", 2), ("over", 2)):
+        await tell(store, state, dedup_key)
     await lease(store)
     assert await states(store) == ["sent", "claimed", "discarded", "discarded", "claimed"]
     discarded = [row for row in await store.read(outbox.list_messages) if row["state"] == "discarded"]

@@ -63,7 +63,7 @@ class Site:
 
     async def list_urgent(self):
         snapshot = await self.store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, self.now))
-        return [alert.name for alert in snapshot.needs if alert.urgency == "now"]
+        return [alert.name for alert in snapshot.alerts if alert.urgency == "now"]
 
 
 @pytest.fixture
@@ -125,7 +125,7 @@ async def test_the_effects_of_a_crashing_bulk_process_name_their_cause(site, cra
     for _ in range(crashes):
         await site.store.write(lambda tx: failures.record(tx, "bulk process on one:1", "Signal 9.", crashed_at))
     snapshot = await site.store.read(lambda tx: take_snapshot(tx, PROGRAMME.policy, START))
-    urgent = {alert.name: "Signal 9." in alert.detail for alert in snapshot.needs if alert.urgency == "now"}
+    urgent = {alert.name: "Signal 9." in alert.detail for alert in snapshot.alerts if alert.urgency == "now"}
     assert urgent == {"nobody_consumes": is_named, "sweep_missed": is_named}
 
 

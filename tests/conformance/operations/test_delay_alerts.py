@@ -33,7 +33,7 @@ async def look(store, now=NOW):
 
 
 async def list_alerts(store, now=NOW):
-    return [(alert.name, alert.about) for alert in (await look(store, now)).needs]
+    return [(alert.name, alert.about) for alert in (await look(store, now)).alerts]
 
 
 async def is_warned(store):
@@ -86,7 +86,7 @@ async def test_slow_queues_share_an_alert_which_leaves_out_those_with_another(st
     stall = AlertKey("queue_stalled", subject="pmp.ticket", machine="app1:1").text
     for _ in range(2):
         await store.write(lambda tx: failures.record(tx, stall, "Stalled", NOW))
-    stalled, late = (await look(store)).needs
+    stalled, late = (await look(store)).alerts
     assert (stalled.name, late.about) == ("queue_stalled", "pmp.card")
     assert "pmp.files" in late.detail
     assert "pmp.ticket" not in late.detail
@@ -97,7 +97,7 @@ async def test_a_waiting_job_is_explained_and_is_overdue_only_if_it_does_not_run
     job, stuck = "overdue_dispensers", {"pmp.files": NOW - 6 * HOUR}
     await change(store, f"DELETE FROM sweep_runs WHERE sweep = '{job}'")
     await sample_queues(store, NOW, stuck)
-    (alert,) = (await look(store)).needs
+    (alert,) = (await look(store)).alerts
     assert (alert.name, job in alert.detail) == ("backlog_late", True)
 
     assert not await poll(HandlerBench(store, example_programme()), job, NOW, stuck)
@@ -111,19 +111,19 @@ async def test_a_postponed_penalty_is_explained_until_its_queue_has_caught_up(st
     await store.write(lambda tx: postponements.put(tx, postponed))
     await sample_queues(store, NOW, {"pmp.import": NOW - 13 * HOUR})
     snapshot = await look(store)
-    (alert,) = snapshot.needs
+    (alert,) = snapshot.alerts
     assert snapshot.waiting_jobs["credential_expiry"] in alert.detail
     await sample_queues(store, NOW)
     snapshot = await look(store)
-    assert (snapshot.needs, snapshot.waiting_jobs) == ([], {})
+    assert (snapshot.alerts, snapshot.waiting_jobs) == ([], {})
 
 
 @pytest.mark.parametrize(("minutes", "urgency"), [(45, "today"), (121, "now")])
 async def test_a_short_pause_does_not_change_the_urgency_of_a_backlog(store, minutes, urgency):
     await let_a_file_wait(store, NOW - minutes * MINUTE)
-    assert [alert.urgency for alert in (await look(store)).needs] == [urgency]
+    assert [alert.urgency for alert in (await look(store)).alerts] == [urgency]
     await pause(store, "pmp.files")
-    assert [alert.urgency for alert in (await look(store)).needs] == [urgency]
+    assert [alert.urgency for alert in (await look(store)).alerts] == [urgency]
 
 
 @pytest.mark.parametrize(
@@ -137,7 +137,7 @@ async def test_a_stop_is_urgent_afterward_only_if_files_have_waited_long(
     await sample_queues(store, stopped_at, {"pmp.files": stopped_at} if has_files else {})
     if is_paused:
         await pause(store, "pmp.files")
-    assert any(alert.urgency == "now" for alert in (await look(store)).needs) == is_urgent
+    assert any(alert.urgency == "now" for alert in (await look(store)).alerts) == is_urgent
 
 
 @pytest.mark.parametrize("check", ["broker", "routing"])
@@ -145,6 +145,6 @@ async def test_the_advice_names_an_outage_of_rabbitmq_and_no_alert_is_dropped(st
     now = NOW + 5 * MINUTE
     for _ in range(2):
         await store.write(lambda tx: failures.record(tx, AlertKey("intake_blocked", check, "app1:1").text, "Down", now))
-    blocked, unread = (await look(store, now)).needs
+    blocked, unread = (await look(store, now)).alerts
     assert (blocked.name, unread.name, unread.urgency) == ("intake_blocked", "nobody_consumes", "now")
     assert ("RabbitMQ" in unread.detail, "Start a worker" in unread.detail) == (check == "broker", check != "broker")

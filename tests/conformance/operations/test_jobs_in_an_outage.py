@@ -131,4 +131,4 @@ async def test_the_alert_says_to_start_a_worker_and_not_to_run_the_job(bench):
 
     snapshot = await bench.store.read(lambda tx: take_snapshot(tx, bench.programme.policy, MONDAY))
 
-    assert [alert.command for alert in snapshot.needs if alert.name == "sweep_missed"] == ["pmp worker"]
+    assert [alert.command for alert in snapshot.alerts if alert.name == "sweep_missed"] == ["pmp worker"]

@@ -9,7 +9,7 @@ from threading import Event
 import pytest
 
 from handlers.operations.alert_checks import list_late_sweeps
-from handlers.sweeps import ChoreSweep, sweeps
+from handlers.sweeps import CleanupSweep, sweeps
 from messages.errors import StoreAway
 from store.engines.sqlite import SqliteStore
 from store.operations import flow, integrity_checks, overview
@@ -63,7 +63,7 @@ class SchedulerSite:
             await work(progress)
             yield
 
-        return await self.scheduler(store).run_due(only=[replace(sweeps()[name], notices=notices)])
+        return await self.scheduler(store).run_due(only=[replace(sweeps()[name], run=notices)])
 
 
 @pytest.fixture
@@ -125,7 +125,7 @@ async def test_a_long_cleanup_makes_no_later_job_overdue(site):
         seen.append(DIGEST in list_late_sweeps(status, (), PROGRAMME.policy))
         return 0
 
-    await site.scheduler().run_due(only=[ChoreSweep(CLEANUP, sweeps()[CLEANUP].at, (delete_some, look))])
+    await site.scheduler().run_due(only=[CleanupSweep(CLEANUP, sweeps()[CLEANUP].at, (delete_some, look))])
 
     assert seen == [False]
 
@@ -224,7 +224,7 @@ async def test_an_urgent_alert_is_emailed_while_another_job_does_not_end(site, m
     async def is_emailed():
         return any("proof_failed" in key for (key,) in await rows(site.store, "SELECT key FROM outbox"))
 
-    changed_sweeps = {**sweeps(), name: replace(sweeps()[name], notices=endless)}
+    changed_sweeps = {**sweeps(), name: replace(sweeps()[name], run=endless)}
     monkeypatch.setattr(scheduler_module, "sweeps", lambda: changed_sweeps)
     monkeypatch.setattr(scheduler_module, "_POLL_SECONDS", 0.02)
     async with running(site.scheduler()):

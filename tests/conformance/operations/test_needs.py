@@ -23,7 +23,7 @@ Change = Callable[[Transaction], Awaitable[object]]
 
 async def needs_of(store: Store, at: datetime = NOW) -> list[OperatorAlert]:
     """What needs a person at a moment."""
-    return list((await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), at))).needs)
+    return list((await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), at))).alerts)
 
 
 async def everything_runs(tx: Transaction, at: datetime = NOW) -> None:

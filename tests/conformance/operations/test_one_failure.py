@@ -60,10 +60,10 @@ async def test_the_other_changes_are_made_if_the_first_one_fails(store, job, mon
 
     async def run(context: ReadingContext):
         context.changes = Changes()
-        async for _ in sweeps()[job].notices(context):
+        async for _ in sweeps()[job].run(context):
             yield
 
-    assert await run_job(store, replace(sweeps()[job], notices=run))
+    assert await run_job(store, replace(sweeps()[job], run=run))
     assert made
     assert made == set(range(1, len(planned)))
 

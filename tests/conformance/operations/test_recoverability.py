@@ -97,7 +97,7 @@ async def list_alerts(store, steps, day, **settings):
     snapshot = await store.read(
         lambda tx: status_snapshot.take_snapshot(tx, Policy(**settings), BEGIN + timedelta(day))
     )
-    return {alert.name: alert.detail for alert in snapshot.needs if alert.name in (OLD, INCOMPLETE)}
+    return {alert.name: alert.detail for alert in snapshot.alerts if alert.name in (OLD, INCOMPLETE)}
 
 
 @pytest.mark.parametrize(("steps", "first_day"), [(STARTED, 0), (UPGRADED, 3)])

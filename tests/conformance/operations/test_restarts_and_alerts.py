@@ -33,7 +33,7 @@ async def beat(store, machine, at_minute, *, is_stopped=False):
 
 async def read_alerts(store, at_minute):
     snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), minute(at_minute)))
-    return [need.text for need in snapshot.needs if need.name == "part_fails"]
+    return [need.text for need in snapshot.alerts if need.name == "part_fails"]
 
 
 async def count_failures_in_digest(store, at_minute):

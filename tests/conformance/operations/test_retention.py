@@ -11,7 +11,7 @@ from typing import Literal
 import pytest
 
 from handlers.context import Context
-from handlers.sweeps import ChoreSweep, sweeps
+from handlers.sweeps import CleanupSweep, sweeps
 from messages.envelope import Envelope
 from store.contract import Store, Transaction, format_db_timestamp
 from store.help_desk import tickets
@@ -188,7 +188,7 @@ async def test_rule_62_the_effects_of_old_messages_stay(store: Store) -> None:
     await run(store)
     assert await inbox_ids(store) == {"m2"}
     assert await store.read(lambda tx: tickets.get(tx, "T-1")) == opened_one
-    assert len(await store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))) == 1
+    assert len(await store.read(lambda tx: tx.rows("every.ticket_history", after=0, limit=1000))) == 1
 
 
 async def test_data_is_deleted_in_short_transactions(store: Store) -> None:
@@ -237,7 +237,7 @@ async def test_a_stopping_process_does_not_wait_for_the_sweep(store: Store) -> N
         return await retention.delete_messages(context.tx, ago(400), page=1)
 
     scheduler = Scheduler(store, example_programme(), lambda: NOW, "one")
-    assert await scheduler.run_sweep(ChoreSweep("retention", NOW.time(), (one_and_stop,)), DAY, stopping) == 1
+    assert await scheduler.run_sweep(CleanupSweep("retention", NOW.time(), (one_and_stop,)), DAY, stopping) == 1
     assert await run(store) is None
     assert await run(store, DAY + timedelta(days=1)) == 2
 

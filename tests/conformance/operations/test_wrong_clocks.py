@@ -29,7 +29,7 @@ async def look(store, now=NOW):
 
 
 async def names(store, now=NOW):
-    return {need.name for need in (await look(store, now)).needs}
+    return {need.name for need in (await look(store, now)).alerts}
 
 
 async def test_a_heartbeat_from_the_future_is_no_sign_of_life(store):

@@ -3,7 +3,7 @@
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.operations.status_snapshot import take_snapshot
 from handlers.sweeps import sweeps
 from store.contract import Store, format_db_timestamp
@@ -29,7 +29,7 @@ class WatchedSite:
     has_worker: bool = True
     started_at: datetime = NOW - DAY
     machine: str = "app1:1"
-    programme: Programme = field(default_factory=lambda: PROGRAMME)
+    programme: ProgramSettings = field(default_factory=lambda: PROGRAMME)
 
     def __post_init__(self):
         self.tracker = FailureTracker(self.store, lambda: self.now, self.machine)
@@ -84,7 +84,7 @@ class WatchedSite:
     async def find(self, name):
         """Return the alerts with this name that are firing."""
         snapshot = await self.store.read(lambda tx: take_snapshot(tx, self.programme.policy, self.now))
-        return [alert for alert in snapshot.needs if alert.name == name]
+        return [alert for alert in snapshot.alerts if alert.name == name]
 
     async def list_emails(self, name):
         """Return the state of each email about an alert."""

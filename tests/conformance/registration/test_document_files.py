@@ -58,7 +58,7 @@ async def test_a_file_is_complete_only_with_its_hash_and_then_never_changes(benc
     assert not await upload(bench)
     await bench.send(part(0, bytes(PART_BYTES)))
     assert (await is_stored(bench), await read_file(bench)) == (True, FIRST + LAST)
-    rows = await bench.store.read(lambda tx: tx.rows("first_page.document_parts", most=5))
+    rows = await bench.store.read(lambda tx: tx.rows("first_page.document_parts", limit=5))
     assert [LAST in row["content"] or FIRST[:20] in row["content"] for row in rows] == [False, False]
 
 

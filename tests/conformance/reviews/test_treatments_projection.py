@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.reviews import backlog
 from handlers.secrets import Vault
@@ -259,7 +259,7 @@ async def test_another_number_of_the_policy_counts_everybody_anew(pharmacy: Stor
     await project(projection(pharmacy))
     assert len(await treatments_of(pharmacy)) == 1
     other = projection(pharmacy)
-    other.programme = Programme(Policy(treatment_gap_days=5), Vault({}), ())
+    other.programme = ProgramSettings(Policy(treatment_gap_days=5), Vault({}), ())
     await project(other)
     assert len(await treatments_of(pharmacy)) == 2
 
@@ -299,7 +299,7 @@ async def test_a_drug_that_becomes_known_counts_for_what_was_dispensed(pharmacy:
 async def test_rule_29_a_crossing_keeps_the_day_on_which_it_was_noticed(pharmacy: Store) -> None:
     """Counted anew on a later day it is not new; when its record is voided, it is gone."""
     policy = Policy(alert_daily_mme=30)
-    programme = Programme(policy, Vault({}), ())
+    programme = ProgramSettings(policy, Vault({}), ())
     await bring(pharmacy, record("1"))
 
     async def noticed(days: int) -> list[tuple[Any, ...]]:

@@ -9,7 +9,7 @@ from datetime import datetime, timedelta
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.account import AccountLoginAttempted
@@ -36,7 +36,7 @@ class Portal:
     store: Store
     threads: ThreadPoolExecutor
     now: datetime = NOW
-    programme: Programme = PROGRAMME
+    programme: ProgramSettings = PROGRAMME
     private: list[str] = field(default_factory=list)
 
     async def send(self, message, message_id):

@@ -9,7 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from functools import cache, partial
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.secrets.links import decrypt_links
 from handlers.sweeps import sweeps
 from messages.codec import Limits
@@ -45,7 +45,7 @@ _BOOKKEEPING_COLUMN = re.compile(r"(_at|_until|ran_by|attempts|lost_turns|notice
 class Work:
     """What a run must get done: messages, by the round in which they arrive, or a scheduled job."""
 
-    programme: Programme
+    programme: ProgramSettings
     begins_at: datetime
     arrivals: Mapping[int, Sequence[Envelope]] = field(default_factory=dict)
     job: str | None = None
@@ -132,7 +132,7 @@ class Run:
 
     def _build_worker(self, name, journal):
         programme = self._work.programme
-        processor = Processor(self._store, programme, self._clock, self._threads, Limits(), notes=journal)
+        processor = Processor(self._store, programme, self._clock, self._threads, Limits(), journal=journal)
         quarantine = Quarantine(processor)
         return {
             "consumer": partial(self._consume, Intake(processor, FILES, quarantine.process)),

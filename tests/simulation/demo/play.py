@@ -171,7 +171,7 @@ class _Demo:
 
 async def _progress(tx: Transaction) -> tuple[dict[str, int], bool]:
     states = {str(row["state"]): int(row["number"]) for row in await tx.rows("inbox.counts")}
-    return states, not any(row["state"] in OPEN for row in await tx.rows("overview.outbox", most=1, now=""))
+    return states, not any(row["state"] in OPEN for row in await tx.rows("overview.outbox", limit=1, now=""))
 
 
 async def _result(site: Settings, store: Store, demo: _Demo) -> Result:

@@ -12,7 +12,7 @@ from datetime import UTC, datetime, time
 from typing import Any
 from unittest.mock import patch
 
-from handlers.context import Context, Programme
+from handlers.context import Context, ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.reviews.sweeps import review_due
@@ -52,8 +52,8 @@ TABLES = {
 }
 
 
-def _programme() -> Programme:
-    return Programme(
+def _programme() -> ProgramSettings:
+    return ProgramSettings(
         Policy(), Vault({}), ("a@example.org",), publishers=Publishers({"portal": ("*",)}, {"portal": GROUPS})
     )
 
@@ -70,7 +70,7 @@ class Year:
     _held: dict[int, list[tuple[Envelope, int, list[SentMessage]]]] = field(default_factory=lambda: defaultdict(list))
     """Files on their way, by the day of their arrival: made on which day, with what in them."""
     _sent: int = 0
-    _programme: Programme = field(default_factory=_programme)
+    _programme: ProgramSettings = field(default_factory=_programme)
 
     def now(self) -> datetime:
         """Return noon in New York."""

@@ -8,11 +8,11 @@ from datetime import UTC, date, datetime
 from pathlib import Path
 from typing import Any
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.outcomes import Done, Outcome
 from handlers.program.policy import Policy
 from handlers.secrets.links import decrypt_links
-from handlers.sweeps import ChoreSweep, Sweep, sweeps
+from handlers.sweeps import CleanupSweep, Sweep, sweeps
 from messages.approval import (
     ApprovalAdminAuthorised,
     ApprovalAdministratorDecided,
@@ -55,9 +55,9 @@ FORM = Applicant(
 OPTIONAL = frozenset(Applicant.model_fields) - {"first_name", "last_name"}
 
 
-def example_programme(**numbers: Any) -> Programme:
+def example_programme(**numbers: Any) -> ProgramSettings:
     """Return a programme with its own key and a fast password hash. A password alone is enough to sign in."""
-    return Programme(
+    return ProgramSettings(
         Policy(**{"second_factor_required": False} | numbers),
         quick_vault(),
         ("a@example.org", "b@example.org"),
@@ -71,7 +71,7 @@ class HandlerBench:
     """A store, a programme and a clock in the test's hands. ``mails`` and ``events`` are what the last step staged."""
 
     store: SqliteStore
-    programme: Programme
+    programme: ProgramSettings
     now: datetime = NOW
     mails: list[OutgoingMessage] = field(default_factory=list)
     events: list[OutgoingMessage] = field(default_factory=list)
@@ -121,7 +121,7 @@ class HandlerBench:
     async def sweep(self, on: date, name: str = "password_expiry") -> list[OutgoingMessage]:
         """Run a sweep for a date, or now if it runs every few minutes. Return its new emails and events."""
         sweep = sweeps()[name]
-        assert not isinstance(sweep, ChoreSweep)
+        assert not isinstance(sweep, CleanupSweep)
         as_of = self.programme.policy.day_begins(on) if isinstance(sweep, Sweep) else self.now
         new = await run_sweep(self.store, self.programme, sweep, as_of=as_of, now=self.now)
         self._note(new)

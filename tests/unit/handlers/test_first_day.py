@@ -10,7 +10,7 @@ import pytest
 from handlers.program.policy import Policy
 from handlers.reviews.projection import build_policy_fingerprint
 from handlers.reviews.treatments import apply_reviews
-from handlers.sweeps import ChoreSweep, sweeps
+from handlers.sweeps import CleanupSweep, sweeps
 from messages.dispensation import DispensationZeroReported
 from messages.dispenser import DispenserRegistered
 from store.dispensing import dispensers, publishers
@@ -90,7 +90,7 @@ async def test_sweeps_write_only_to_staff_before_the_first_day(state):
     await state.complete("REG-3")
 
     async def notices(*days):
-        names = [name for name, sweep in sweeps().items() if not isinstance(sweep, ChoreSweep)]
+        names = [name for name, sweep in sweeps().items() if not isinstance(sweep, CleanupSweep)]
         return {one.name for day in days for name in names for one in await state.sweep(day, name)}
 
     assert await notices(FIRST_DAY - 4 * DAY, FIRST_DAY - DAY) == {"administrators.digest"}

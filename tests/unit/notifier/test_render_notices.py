@@ -221,7 +221,7 @@ def test_every_attempt_gives_the_same_bytes(renderer: Renderer, sender: Sender) 
     assert renderer.render(elsewhere).content == first.content
 
 
-def test_another_occasion_recipient_or_notice_has_another_message_id(renderer: Renderer) -> None:
+def test_another_key_recipient_or_notice_has_another_message_id(renderer: Renderer) -> None:
     """Mail servers drop a second email with the same Message-ID."""
     notice = name_notice("Robin Example")
     others = (replace(notice, key="k2"), replace(notice, recipient="sam@example.org"))

@@ -57,7 +57,7 @@ def content(said: Statement) -> Content:
     return Content(
         "AB1234563", said.record, "2026-06-11", 0, "30", 0, "active", "2026-06-15", "2026-06-10", said.days, "00093005801",
         "AB1234563", "", "EXAMPLE", "ROBIN", "1980-01-01", "F", "06103", "01", "04", f"DSP~{said.days}", "",
-        said_at=format_db_timestamp(NOW + timedelta(minutes=said.minute)),
+        reported_at=format_db_timestamp(NOW + timedelta(minutes=said.minute)),
     )  # fmt: skip
 
 

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets.stored_bodies import open_body
@@ -90,7 +90,7 @@ def threads() -> Iterator[ThreadPoolExecutor]:
 @pytest.fixture
 async def bench(tmp_path: Path, threads: ThreadPoolExecutor) -> AsyncIterator[ProcessorBench]:
     clock = Clock(BEGIN)
-    programme = Programme(
+    programme = ProgramSettings(
         Policy(),
         quick_vault(),
         ("administrators@example.org",),

@@ -7,7 +7,7 @@ import pytest
 
 from frontends.cli.importing import progress
 from frontends.cli.output import ProgressBar, progress_bar
-from frontends.command_support.terminal import print_notice
+from frontends.command_support.terminal import print_stderr
 
 
 @pytest.fixture
@@ -40,7 +40,7 @@ def test_a_notice_on_a_terminal_is_not_printed_into_the_bar(monkeypatch):
     monkeypatch.setattr("sys.stderr", terminal)
     monkeypatch.setenv("TERM", "xterm")
     with progress_bar("Importing fills", 1000):
-        print_notice("No reply yet.")
+        print_stderr("No reply yet.")
     assert "\x1b[2KNo reply yet.\n" in terminal.getvalue()  # The escape sequence erases the bar's line.
 
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 import time_machine
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -77,7 +77,7 @@ def _on_the_day_of_the_files():
 
 async def handed_in(path: Path, body: bytes) -> None:
     """Bring the file to the workers, as a gateway publishes it."""
-    programme = Programme(
+    programme = ProgramSettings(
         Policy(), Vault({}), ("a@example.org",), {"gateway": "files@example.org"},
         publishers=Publishers({"gateway": ("dispensation.*",)}),
     )  # fmt: skip

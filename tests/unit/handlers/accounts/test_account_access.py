@@ -90,7 +90,7 @@ async def _history(tx: Any) -> list[suspensions.AccountChange]:
         suspensions.AccountChange(
             row["what"], row["ground"], row["actor"], row["reason"], parse_timestamp(row["changed_at"])
         )
-        for row in reversed(await tx.rows("every.account_history", after=0, most=1000))
+        for row in reversed(await tx.rows("every.account_history", after=0, limit=1000))
         if row["account_id"] == "REG-1"
     ]
 

@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import pytest
 
-from handlers.context import HandlerContext, PrepareContext, Programme
+from handlers.context import HandlerContext, PrepareContext, ProgramSettings
 from handlers.dispensing.intake.records import record_submitted_all
 from handlers.dispensing.intake.submissions import (
     file_submitted,
@@ -35,7 +35,7 @@ from tests.helpers.asap_writer import Dispensing, write_transaction, write_void,
 from tests.helpers.contexts import handler_context
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
-PROGRAMME = Programme(Policy(), Vault({}), ("administrators@example.org",), {"gateway": "pharmacy@example.org"})
+PROGRAMME = ProgramSettings(Policy(), Vault({}), ("administrators@example.org",), {"gateway": "pharmacy@example.org"})
 PHARMACY = {"PHA01": "1234567893", "PHA02": "0700006", "PHA03": "AB1234563", "PHA04": "EXAMPLE PHARMACY"}
 CREATED = datetime(2026, 6, 15, 10, 0, tzinfo=UTC)
 

@@ -33,7 +33,7 @@ async def refused(bench: HandlerBench, message: Message) -> tuple[Refuse, dict[s
     """Send it as another gateway. Return the refusal and its report."""
     outcome = await bench.send(message, sender="other")
     assert isinstance(outcome, Refuse)
-    assert outcome.is_kept == (outcome.code != "R21"), "a report is kept, and has a code of its own"
+    assert outcome.keeps_writes == (outcome.code != "R21"), "a report is kept, and has a code of its own"
     return outcome, dict(outcome.result or {})
 
 

@@ -39,7 +39,7 @@ async def test_rule_64_a_referral_is_mailed_to_its_agency(bench: HandlerBench) -
     for _ in range(2):
         assert await bench.send(ACTS["referred"]) == DONE
         assert bench.sent == [("conduct.referred", "board@example.org")]
-    (_, first, second) = await bench.store.read(lambda tx: tx.rows("every.conduct_history", after=0, most=1000))
+    (_, first, second) = await bench.store.read(lambda tx: tx.rows("every.conduct_history", after=0, limit=1000))
     assert first["agency"] == second["agency"] == "Sample Board"
     assert (first["actor"], first["agency_email"]) == ("a@example.org", "board@example.org")
     assert await bench.count("outbox WHERE name = 'conduct.referred' AND channel = 'mail'") == 2

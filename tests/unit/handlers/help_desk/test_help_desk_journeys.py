@@ -40,7 +40,7 @@ async def test_rule_75_any_sequence_of_steps_is_consistent(bench: HandlerBench, 
         steps += isinstance(await bench.send(ticket_acts(category=category)[act]), Done)  # type: ignore[arg-type]
         notices.update(one.key for one in await bench.sweep(date(2026, 6, 15), "ticket_targets") if one.key)
         ticket = await _ticket(bench)
-        past = await bench.store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))
+        past = await bench.store.read(lambda tx: tx.rows("every.ticket_history", after=0, limit=1000))
         assert ticket.revision + 1 == len(past) == steps
         assert (past[-1]["state"], past[-1]["category"]) == (ticket.state, ticket.category)
         running = await bench.count("ticket_targets WHERE ended_at IS NULL")

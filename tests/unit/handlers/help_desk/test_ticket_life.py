@@ -82,7 +82,7 @@ async def test_rule_73_an_escalation_names_target_reason_and_actor(bench: Handle
     await bench.send(opened())
     await _do(bench, "escalated")
     ticket = await _ticket(bench)
-    (_, last) = await bench.store.read(lambda tx: tx.rows("every.ticket_history", after=0, most=1000))
+    (_, last) = await bench.store.read(lambda tx: tx.rows("every.ticket_history", after=0, limit=1000))
     assert ticket.escalated_to == last["target"] == "vendor"
     assert (last["actor"], last["acted_at"], last["seq"]) == ("a@example.org", format_db_timestamp(bench.now), 2)
     assert last["text"] is not None

@@ -13,7 +13,7 @@ async def test_each_server_begins_and_ends_only_its_own_needs(bench):
         message = DispensationUploadsDelayed(server=server, complete_files=complete, unfinished_files=unfinished)
         assert await bench.send(message, sender=sender) == DONE
         seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
-        return [(need.name, need.urgency, need.text[0]) for need in seen.needs if "sftp-1" in need.detail]
+        return [(need.name, need.urgency, need.text[0]) for need in seen.alerts if "sftp-1" in need.detail]
 
     both = [("uploads_wait", "now", "2"), ("uploads_unfinished", "today", "1")]
     assert await report(2, 1) == both
@@ -31,7 +31,7 @@ async def alerts_after(bench, sender="pmp-portal", **faults):
 
 async def alerts_in(bench, time):
     seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now + time))
-    return [need.name for need in seen.needs if "portal-1" in need.text]
+    return [need.name for need in seen.alerts if "portal-1" in need.text]
 
 
 async def test_a_fault_counts_when_it_is_repeated_and_only_its_sender_ends_it(bench):

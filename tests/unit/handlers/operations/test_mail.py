@@ -88,7 +88,7 @@ def _others(number):
 
 async def _alerts(bench):
     seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
-    return [need.about for need in seen.needs if need.name == "bounces_for_site"]
+    return [need.about for need in seen.alerts if need.name == "bounces_for_site"]
 
 
 @pytest.mark.parametrize("status", ["5.4.316", "5.0.0", "5.7.1", "4.4.7", "5.9.99", "2.0.0"])

@@ -24,7 +24,7 @@ async def test_rule_116_only_the_third_refusal_in_a_week_raises_a_case(bench: Ha
         bench.now += timedelta(days=days)
         outcome = await bench.send(query)
         assert isinstance(outcome, Refuse)
-        assert (outcome.code, outcome.is_kept) == ("no_active_case", True)
+        assert (outcome.code, outcome.keeps_writes) == ("no_active_case", True)
         assert bench.sent == expected
     assert await bench.count("conduct_cases") == 1
 

@@ -48,7 +48,7 @@ async def test_the_alert_ends_with_the_new_replica(tmp_path, monkeypatch):
         async def is_raised():
             await check_replicas(Management("", "pmp"), failures)
             seen = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), NOW + timedelta(seconds=1)))
-            return any(need.name == "replicas_missing" and JOURNAL in need.text for need in seen.needs)
+            return any(need.name == "replicas_missing" and JOURNAL in need.text for need in seen.alerts)
 
         assert [await is_raised(), await is_raised()] == [False, True]
         members.append("rabbit@mq2")
@@ -76,7 +76,7 @@ async def test_a_node_that_is_down_is_named_until_it_is_back(tmp_path, monkeypat
         async def check():
             await check_nodes(Management("", "pmp"), failures)
             snapshot = await store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), NOW))
-            return [(need.urgency, need.text) for need in snapshot.needs if need.name == "broker_node_down"]
+            return [(need.urgency, need.text) for need in snapshot.alerts if need.name == "broker_node_down"]
 
         assert [await check(), await check()] == [[], []]
         stopped_now.update(stopped)

@@ -15,7 +15,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.codec import Limits, encode
@@ -30,7 +30,7 @@ from workers.consumer.processor import Processor
 from workers.consumer.quarantine import Delivery, Quarantine
 
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
-PROGRAMME = Programme(
+PROGRAMME = ProgramSettings(
     Policy(),
     quick_vault(),
     ("administrators@example.org",),

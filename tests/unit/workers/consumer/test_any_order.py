@@ -14,7 +14,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.codec import Limits, encode
@@ -39,7 +39,7 @@ from workers.consumer.processor import Processor
 
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
 ADMINISTRATOR = "administrators@example.org"
-PROGRAMME = Programme(
+PROGRAMME = ProgramSettings(
     # Without the pause of rule 13 between two links: what is refused for it depends on the hour, not on the order.
     Policy(mails_per_recipient_hour=1000, verification_pause_minutes=0),
     quick_vault(),

@@ -8,7 +8,7 @@ from datetime import timedelta
 import asyncpg
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from messages.codec import Limits
@@ -38,7 +38,7 @@ async def other(fresh_postgres_url):
 @pytest.fixture
 async def bench_with(fresh_postgres_url):
     publishers = Publishers({"portal": ("*",)}, {"portal": GROUPS})
-    programme = Programme(Policy(retry_attempts_max=2), quick_vault(), ("a@example.org",), publishers=publishers)
+    programme = ProgramSettings(Policy(retry_attempts_max=2), quick_vault(), ("a@example.org",), publishers=publishers)
     async with AsyncExitStack() as stack:
 
         async def make(query=""):

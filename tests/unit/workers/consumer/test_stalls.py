@@ -69,7 +69,7 @@ class Worker:
 
     async def alerts(self):
         seen = await self.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), self.clock()))
-        return {need.name: need.text for need in seen.needs}
+        return {need.name: need.text for need in seen.alerts}
 
 
 @pytest.fixture

@@ -16,7 +16,7 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
 from handlers.secrets import Vault
@@ -31,7 +31,7 @@ from workers.consumer.attempt import Attempt
 from workers.consumer.processor import Processor
 
 NOW = datetime(2026, 6, 15, 15, 0, tzinfo=UTC)
-PROGRAMME = Programme(
+PROGRAMME = ProgramSettings(
     Policy(), Vault({}), ("administrators@example.org",), publishers=Publishers({"gateway": ("dispensation.*",)})
 )
 CODES = {"new": "00", "revise": "01", "void": "02"}

@@ -14,12 +14,12 @@ import pytest
 import structlog
 from structlog.testing import capture_logs
 
-from handlers.context import Context, Programme
+from handlers.context import Context, ProgramSettings
 from handlers.digest import DigestContext
 from handlers.operations.digest import failing
 from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
-from handlers.sweeps import AnySweep, ChoreSweep, sweeps
+from handlers.sweeps import AnySweep, CleanupSweep, sweeps
 from messages.errors import Misconfigured, StoreTooSlow
 from store.engines.sqlite import SqliteStore
 from store.operations import failures
@@ -48,8 +48,8 @@ class FailingSite:
         return self.now
 
     @property
-    def programme(self) -> Programme:
-        return Programme(Policy(), Vault({"k1": new_private_key()}), ())
+    def programme(self) -> ProgramSettings:
+        return ProgramSettings(Policy(), Vault({"k1": new_private_key()}), ())
 
     async def open_failures(self) -> Sequence[Failure]:
         return await self.store.read(lambda tx: failures.list_current(tx, after=LATE - timedelta(days=1)))
@@ -61,7 +61,7 @@ class FailingSite:
             raise self.error("Zoe Quick")
 
     def may_break(self, sweep: AnySweep) -> AnySweep:
-        if isinstance(sweep, ChoreSweep):
+        if isinstance(sweep, CleanupSweep):
 
             async def chore(context: Context) -> int:
                 self.meets(sweep.name)
@@ -73,7 +73,7 @@ class FailingSite:
             self.meets(sweep.name)
             yield
 
-        return replace(sweep, notices=notices)
+        return replace(sweep, run=notices)
 
 
 @pytest.fixture
@@ -133,7 +133,7 @@ async def test_a_chore_that_raises_holds_up_no_other_of_its_sweep(
 ) -> None:
     """Those behind it are done at once; it is tried again when the sweep's pause is over, and then the sweep has run."""
     retention = sweeps()["retention"]
-    assert isinstance(retention, ChoreSweep)
+    assert isinstance(retention, CleanupSweep)
 
     def chore(name: str) -> Callable[[Context], Awaitable[int]]:
         async def tidy(context: Context) -> int:

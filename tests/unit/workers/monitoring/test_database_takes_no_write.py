@@ -27,7 +27,7 @@ async def snapshots(tmp_path, monkeypatch):
 
 async def needs_of(snapshots):
     snapshots.forget()
-    return {need.name: need.text for need in (await snapshots.latest()).needs}
+    return {need.name: need.text for need in (await snapshots.latest()).alerts}
 
 
 async def test_a_full_disk_is_named_until_it_has_space(snapshots, monkeypatch):

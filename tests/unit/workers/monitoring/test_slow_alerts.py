@@ -31,7 +31,7 @@ async def test_the_console_repeats_it_every_five_minutes_and_the_on_call_job_ski
         cache = SnapshotCache(store, PROGRAMME.policy, lambda: now)
         for minutes in (0, 1, 4, 6):
             now = NOW + timedelta(minutes=minutes)
-            assert ALERT in (await cache.latest()).needs
+            assert ALERT in (await cache.latest()).alerts
         cache.forget()
         await cache.latest()
 

@@ -49,7 +49,7 @@ class BackedUpStore:
     def __init__(self, processor, store, backup):
         self.store, self.backup, self.journal = store, backup, Journal()
         self.writer = ChangeRecordWriter(store, KEYS, processor.clock, self.journal.send)
-        self.processor = replace(processor, store=store, notes=self.writer)
+        self.processor = replace(processor, store=store, journal=self.writer)
 
     async def begin(self):
         await self.writer.flush()
@@ -152,7 +152,7 @@ async def test_notes_restore_every_row(any_site, bench):  # noqa: F811
     assert tables.keys() == ours - changes.NOT_CAPTURED
     assert not any(b"Lee" in box or b"registrations" in box for box in site.journal)
 
-    await replace(site.processor, store=site.backup, notes=None).process(Attempt([ticket("d")], BEGIN))
+    await replace(site.processor, store=site.backup, journal=None).process(Attempt([ticket("d")], BEGIN))
     assert await rows(site.backup, "SELECT ticket_id FROM tickets ORDER BY no") == [("a",), ("c",), ("d",)]
 
 
@@ -196,7 +196,7 @@ async def test_rows_that_fill_several_notes_are_restored_together(site):
 @pytest.mark.long
 @pytest.mark.parametrize(("is_touched", "findings"), [(False, []), (True, ["backup_changed"])])
 async def test_a_backup_can_have_changes_that_are_in_a_later_note(site, tmp_path, is_touched, findings):
-    await replace(site.processor, notes=None).process(Attempt([ticket("a")], BEGIN))
+    await replace(site.processor, journal=None).process(Attempt([ticket("a")], BEGIN))
     await site.store.backup(tmp_path / "night.db")
     await site.process(ticket("b"))
     async with sqlite_store(tmp_path / "night.db") as site.backup:
@@ -228,7 +228,7 @@ async def continue_copy(site, file, work):
     """Do one kind of work in a copy of the database, and leave the copy's name in the table of alarms."""
     async with sqlite_store(file) as copy:
         if work == "message":
-            await replace(site.processor, store=copy, notes=None).process(Attempt([ticket(file.stem)], BEGIN))
+            await replace(site.processor, store=copy, journal=None).process(Attempt([ticket(file.stem)], BEGIN))
         elif work == "backlog":
             await copy.write(lambda tx: backlog.put_all(tx, "q", [backlog.Arrival(ticket(file.stem), BEGIN)]))
         elif work == "audit":
@@ -245,7 +245,7 @@ async def fork(site, folder, **work_by_name):
     """Make `night.db`, whose newest message is in no change record yet, and continue it once for each name."""
     await site.store.write(lambda tx: backlog.put_all(tx, "q", [backlog.Arrival(ticket("waiting"), BEGIN)]))
     await site.process(ticket("old"))
-    await replace(site.processor, notes=None).process(Attempt([ticket("unsealed")], BEGIN))
+    await replace(site.processor, journal=None).process(Attempt([ticket("unsealed")], BEGIN))
     await site.store.backup(folder / "night.db")
     for name, work in work_by_name.items():
         await site.store.backup(folder / f"{name}.db")
@@ -339,7 +339,7 @@ async def test_a_flush_during_the_end_of_the_chain_begins_no_new_one(site):
 async def test_a_finding_needs_an_operator_until_it_is_checked(bench):  # noqa: F811
     async def urgent():
         seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), BEGIN))
-        return [(one.urgency, one.detail) for one in seen.needs if one.name == "recovery_incomplete"]
+        return [(one.urgency, one.detail) for one in seen.alerts if one.name == "recovery_incomplete"]
 
     await bench.store.write(
         lambda tx: journal.add_finding(tx, journal.RecoveryFinding("gap", "A day is missing."), BEGIN)

@@ -112,7 +112,7 @@ async def test_a_refusal_of_the_site_refuses_no_mail_and_needs_a_person_now(benc
     sender = bench.sender()
     await sender.run_once()
     seen = await bench.store.read(lambda tx: status_snapshot.take_snapshot(tx, Policy(), bench.now))
-    assert [(one.name, one.urgency) for one in seen.needs if "mail" in one.name] == [("mail_stands_still", "now")]
+    assert [(one.name, one.urgency) for one in seen.alerts if "mail" in one.name] == [("mail_stands_still", "now")]
     await run(bench, sender, 3, 100)
     assert results(bench) == {("due", 0)}
     sink.repair()

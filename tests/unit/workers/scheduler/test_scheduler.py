@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from handlers.context import Programme
+from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.secrets import Vault, new_private_key
 from handlers.sweeps import IntervalSweep, sweeps
@@ -29,7 +29,7 @@ async def store(tmp_path: Path) -> AsyncIterator[SqliteStore]:
 
 
 def scheduler(store: SqliteStore | FaultyStore, now: datetime, machine: str = "one") -> Scheduler:
-    programme = Programme(Policy(), Vault({"k1": new_private_key()}), ())
+    programme = ProgramSettings(Policy(), Vault({"k1": new_private_key()}), ())
     return Scheduler(store, programme, lambda: now, machine)
 
 
