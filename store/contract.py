@@ -9,14 +9,16 @@ Timestamps are stored as UTC text of fixed length, so they sort correctly. Dates
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Iterator, Sequence
-from datetime import UTC, datetime
+from datetime import UTC, date, datetime
 from typing import Any, Protocol, TypeVar
 
 from messages.errors import PmpError
 
 T = TypeVar("T")
 Value = str | int | bytes | None
-"""The types that a statement accepts as parameters."""
+"""The types that a column holds."""
+Parameter = Value | date
+"""What a statement accepts by name. The transaction converts a date or a timestamp to its stored text."""
 
 _UTC_OFFSET_LENGTH = len("+00:00")
 
@@ -49,15 +51,15 @@ class Transaction(Protocol):
     writes: int
     """The number of statements that changed something. A handler must not refuse a message after it changed something."""
 
-    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+    async def rows(self, statement: str, **values: Parameter) -> Sequence[Row]:
         """Run a query, or a change with RETURNING, and return all rows."""
 
-    async def row(self, statement: str, **values: Value) -> Row | None:
+    async def row(self, statement: str, **values: Parameter) -> Row | None:
         """Return the first row, or None."""
         rows = await self.rows(statement, **values)
         return rows[0] if rows else None
 
-    async def run(self, statement: str, **values: Value) -> int:
+    async def run(self, statement: str, **values: Parameter) -> int:
         """Run a change and return the number of changed rows."""
 
     async def insert_all(self, statement: str, rows: Sequence[Sequence[Value]]) -> int:
@@ -105,6 +107,13 @@ class Store(Protocol):
 def format_db_timestamp(timestamp: datetime) -> str:
     """Format a timestamp for storage: UTC with microseconds, always 27 characters, as in 2026-12-17T09:30:00.000000Z."""
     return timestamp.astimezone(UTC).isoformat(timespec="microseconds")[:-_UTC_OFFSET_LENGTH] + "Z"
+
+
+def to_stored_value(value: Parameter) -> Value:
+    """Return a parameter as a column holds it."""
+    if not isinstance(value, date):
+        return value
+    return format_db_timestamp(value) if isinstance(value, datetime) else value.isoformat()
 
 
 def parse_timestamp(text: str) -> datetime:

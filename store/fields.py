@@ -14,7 +14,13 @@ from types import MappingProxyType
 from typing import Any, Final, TypeVar, get_type_hints
 
 from messages.values.sentences import format_full_name
-from store.contract import Row, Transaction, Value, format_optional_timestamp, parse_optional_timestamp, parse_timestamp
+from store.contract import (
+    Parameter,
+    Row,
+    Transaction,
+    parse_optional_timestamp,
+    parse_timestamp,
+)
 from store.statements import statements
 
 T = TypeVar("T")
@@ -31,46 +37,37 @@ _READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
 """How to read a column, by the type of its field. All other values stay as they are."""
 
 
-def collect_parameters(statement: str, *objects: object, **more: object) -> dict[str, Value]:
-    """Return the parameters of a statement, with dates and timestamps converted to text.
+def collect_parameters(statement: str, *objects: object, **more: Any) -> dict[str, Parameter]:
+    """Return the parameters of a statement.
 
     Each parameter comes from the keyword arguments, or else from the first object that has an attribute of that name.
     """
-    parameters = {}
-    for name in statements("sqlite")[statement].parameters:  # Both engines use the same parameter names.
-        value = more[name] if name in more else _find_attribute(name, objects)
-        parameters[name] = _to_column_value(value)
-    return parameters
+    names = statements("sqlite")[statement].parameters  # Both engines use the same parameter names.
+    return {name: more[name] if name in more else _find_attribute(name, objects) for name in names}
 
 
-async def run_with_attribute_parameters(tx: Transaction, statement: str, /, *objects: object, **more: object) -> int:
+async def run_with_attribute_parameters(tx: Transaction, statement: str, /, *objects: object, **more: Any) -> int:
     """Run a change with parameters from the objects' attributes and the keywords. Return the number of changed rows."""
     return await tx.run(statement, **collect_parameters(statement, *objects, **more))
 
 
-async def read_count(tx: Transaction, statement: str, /, **more: object) -> int:
-    """Run a counting query and return its column ``number``. Dates and timestamps are converted to text."""
-    (row,) = await tx.rows(statement, **collect_parameters(statement, **more))
+async def read_count(tx: Transaction, statement: str, /, **more: Parameter) -> int:
+    """Run a counting query and return its column ``number``."""
+    (row,) = await tx.rows(statement, **more)
     return int(row["number"])
 
 
-async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Value) -> T | None:
+async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Parameter) -> T | None:
     """Return the first row of a query as an instance of the dataclass ``kind``, or None if there is no row."""
     row = await tx.row(statement, **values)
     return None if row is None else build_from_row(kind, row)
 
 
-def _find_attribute(name: str, objects: tuple[object, ...]) -> object:
+def _find_attribute(name: str, objects: tuple[object, ...]) -> Any:
     for source in objects:
         if hasattr(source, name):
             return getattr(source, name)
     raise TypeError(f"No object has the field {name}.")
-
-
-def _to_column_value(value: Any) -> Value:
-    if value is None or isinstance(value, datetime):
-        return format_optional_timestamp(value)
-    return value.isoformat() if isinstance(value, date) else value
 
 
 def build_from_row(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) -> T:

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import NamedTuple
 
-from store.contract import Row, Transaction, Value
+from store.contract import Parameter, Row, Transaction, Value
 from store.statements import statements
 
 _SUMMARIZED_ROWS = 10_000
@@ -28,7 +28,7 @@ page's last row.
 
 
 async def paged(
-    tx: Transaction, statement: str, *, page: int, after: PageKey, **values: Value
+    tx: Transaction, statement: str, *, page: int, after: PageKey, **values: Parameter
 ) -> AsyncIterator[Sequence[Row]]:
     """Yield the rows of a query page by page. Empty pages are left out.
 

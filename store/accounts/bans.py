@@ -9,7 +9,7 @@ from datetime import date, datetime
 
 from store.accounts.credentials import Kind
 from store.accounts.license_scopes import read_scope
-from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_optional_timestamp, parse_timestamp
 from store.fields import build_from_row
 
 
@@ -58,5 +58,5 @@ async def load_suspension_starts(tx: Transaction, account_id: str) -> dict[str, 
 
 async def list_changed(tx: Transaction, account_ids: Collection[str], *, since: datetime) -> set[str]:
     """Return those of the accounts that have an entry in their history since this time."""
-    rows = await tx.rows("bans.changed", account_ids=json.dumps(sorted(account_ids)), since=format_db_timestamp(since))
+    rows = await tx.rows("bans.changed", account_ids=json.dumps(sorted(account_ids)), since=since)
     return {row["account_id"] for row in rows}

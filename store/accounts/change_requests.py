@@ -13,7 +13,7 @@ from typing import Final, Literal
 from messages.account import AccountCorrected
 from messages.registration import Applicant
 from store.accounts.suspensions import AccountChange
-from store.contract import Row, Transaction, format_db_timestamp
+from store.contract import Row, Transaction
 from store.fields import build_from_row, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
@@ -92,8 +92,7 @@ async def iter_open(tx: Transaction, *, page: int = 500) -> AsyncIterator[Sequen
 
 async def load_history_since(tx: Transaction, request: ChangeRequest) -> list[AccountChange]:
     """Return the entries in the account's history from the time of a request on, newest first."""
-    asked_at = format_db_timestamp(request.asked_at)
-    rows = await tx.rows("change_requests.history_since", account_id=request.account_id, asked_at=asked_at)
+    rows = await tx.rows("change_requests.history_since", account_id=request.account_id, asked_at=request.asked_at)
     return [build_from_row(AccountChange, row) for row in rows]
 
 

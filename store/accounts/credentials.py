@@ -355,7 +355,7 @@ async def lapsed_without_suspension(
     The caller decides whether the account's role requires them.
     """
     after = {"after_date": SortColumn("lapses_on", starts_after=""), **_BY_CREDENTIAL}
-    async for rows in paged(tx, "credentials.lapsed_unnoticed", page=page, after=after, today=today.isoformat()):
+    async for rows in paged(tx, "credentials.lapsed_unnoticed", page=page, after=after, today=today):
         yield [_read_held_credential(row["account_id"], row) for row in rows]
 
 
@@ -369,7 +369,7 @@ async def iter_holders_lapsing(
     tx: Transaction, day: date, *, page: int = 500
 ) -> AsyncIterator[Sequence[CredentialHolder]]:
     """Yield the holders of credentials that end on a day."""
-    async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day.isoformat()):
+    async for rows in paged(tx, "credentials.lapsing_on", page=page, after=_BY_CREDENTIAL, lapses_on=day):
         yield [build_from_row(CredentialHolder, row, kind=row["credential"], name=full_name(row)) for row in rows]
 
 
@@ -378,15 +378,13 @@ async def iter_recent_suspensions(
 ) -> AsyncIterator[Sequence[Suspension]]:
     """Yield accounts that were suspended since the given time because of a credential, and still are."""
     after = {"after_no": SortColumn("no", starts_after=0)}
-    async for rows in paged(
-        tx, "credentials.suspended_since", page=page, after=after, moment=format_db_timestamp(since)
-    ):
+    async for rows in paged(tx, "credentials.suspended_since", page=page, after=after, moment=since):
         yield [build_from_row(Suspension, row) for row in rows]
 
 
 async def count_recent_suspensions(tx: Transaction, since: datetime) -> int:
     """Return how many suspensions ``iter_recent_suspensions`` yields."""
-    (row,) = await tx.rows("credentials.count_suspended_since", moment=format_db_timestamp(since))
+    (row,) = await tx.rows("credentials.count_suspended_since", moment=since)
     return int(row["number"])
 
 

@@ -34,7 +34,7 @@ async def unregistered_holders(
     # The license list often lacks the email address, or has another one than the applicant uses.
     applied_for = await list_applied_for(tx)
     after = {"after_number": SortColumn("number_key", starts_after="")}
-    async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today.isoformat()):
+    async for rows in paged(tx, "credentials.unregistered", page=page, after=after, today=today):
         yield [
             build_from_row(
                 UnregisteredHolder, row, number=row["number_key"], name=row["holder_name"], email=row["holder_email"]
@@ -52,4 +52,4 @@ async def list_applied_for(tx: Transaction) -> set[str]:
 async def record_invitations(tx: Transaction, numbers: Sequence[str], today: date) -> None:
     """Store that these holders got a reminder today."""
     for number in numbers:
-        await tx.run("credentials.invited", number_key=number, invited_on=today.isoformat())
+        await tx.run("credentials.invited", number_key=number, invited_on=today)

@@ -7,7 +7,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.fields import build_from_row, full_name, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
@@ -82,12 +82,12 @@ class Roster:
 async def request_link(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime) -> bool:
     """Ask a supervisor for a link. Return False if there is already a request or an approved link."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.ask", **ids, asked_at=format_db_timestamp(now)) == 1
+    return await tx.run("delegates.ask", **ids, asked_at=now) == 1
 
 
 async def reopen_approvals(tx: Transaction, delegate_id: str, *, now: datetime) -> bool:
     """Turn a delegate's approved links back into requests. Return whether there were any."""
-    return await tx.run("delegates.ask_again", delegate_id=delegate_id, asked_at=format_db_timestamp(now)) > 0
+    return await tx.run("delegates.ask_again", delegate_id=delegate_id, asked_at=now) > 0
 
 
 async def count_past_requests(tx: Transaction, delegate_id: str, supervisor_id: str) -> int:
@@ -125,7 +125,7 @@ async def decide(
 ) -> bool:
     """Store a supervisor's decision. Return False if there is no open request."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.decide", **ids, state=state, decided_at=format_db_timestamp(now), reason=reason) == 1
+    return await tx.run("delegates.decide", **ids, state=state, decided_at=now, reason=reason) == 1
 
 
 async def get_approval_time(tx: Transaction, delegate_id: str, supervisor_id: str) -> datetime | None:
@@ -159,12 +159,12 @@ async def get_roster_period_start(tx: Transaction, supervisor_id: str) -> dateti
 async def end(tx: Transaction, delegate_id: str, supervisor_id: str, *, now: datetime, reason: str | None) -> bool:
     """End a link at once. Return False if there was none (rule 23)."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    return await tx.run("delegates.end", **ids, ended_at=format_db_timestamp(now), reason=reason) == 1
+    return await tx.run("delegates.end", **ids, ended_at=now, reason=reason) == 1
 
 
 async def end_all(tx: Transaction, delegate_id: str, *, now: datetime) -> None:
     """End all links of a registration that was not approved."""
-    await tx.run("delegates.end_all", delegate_id=delegate_id, ended_at=format_db_timestamp(now))
+    await tx.run("delegates.end_all", delegate_id=delegate_id, ended_at=now)
 
 
 async def active_delegates(
@@ -178,13 +178,11 @@ async def active_delegates(
 
 async def confirm(tx: Transaction, supervisor_id: str, *, now: datetime) -> None:
     """Store that a supervisor confirmed the list of delegates."""
-    await tx.run("delegates.confirm", supervisor_id=supervisor_id, confirmed_at=format_db_timestamp(now))
+    await tx.run("delegates.confirm", supervisor_id=supervisor_id, confirmed_at=now)
 
 
 async def rosters_unconfirmed(tx: Transaction, *, before: datetime, page: int = 500) -> AsyncIterator[Sequence[Roster]]:
     """Yield the lists of active supervisors that nobody confirmed since the given time (rule 23)."""
     after = {"after_id": SortColumn("account_id", starts_after="")}
-    async for rows in paged(
-        tx, "delegates.rosters_unconfirmed", page=page, after=after, before=format_db_timestamp(before)
-    ):
+    async for rows in paged(tx, "delegates.rosters_unconfirmed", page=page, after=after, before=before):
         yield [build_from_row(Roster, row, supervisor_id=row["account_id"], name=full_name(row)) for row in rows]

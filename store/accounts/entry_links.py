@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from messages.message import normalize_address
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import read_count, read_one, run_with_attribute_parameters
 
 
@@ -47,7 +47,7 @@ async def insert(
 
 async def get_open(tx: Transaction, link_id: str, now: datetime) -> EntryLink | None:
     """Return the link, or None if it is unknown, used, replaced or too old."""
-    return await read_one(tx, EntryLink, "entry_links.open", link_id=link_id, now=format_db_timestamp(now))
+    return await read_one(tx, EntryLink, "entry_links.open", link_id=link_id, now=now)
 
 
 async def use(tx: Transaction, link_id: str) -> bool:
@@ -57,4 +57,4 @@ async def use(tx: Transaction, link_id: str) -> bool:
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("entry_links.forget_before", moment=format_db_timestamp(before), limit=page)
+    return await tx.run("entry_links.forget_before", moment=before, limit=page)

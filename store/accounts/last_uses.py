@@ -17,4 +17,4 @@ async def record(tx: Transaction, account_id: str, used_on: date) -> None:
     """Record a use. Only the first of a day writes, so that a user's searches do not wait for each other's row lock."""
     last_used_on = await get(tx, account_id)
     if last_used_on is None or last_used_on < used_on:
-        await tx.run("last_uses.save", account_id=account_id, used_on=used_on.isoformat())
+        await tx.run("last_uses.save", account_id=account_id, used_on=used_on)

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import date, datetime
 from typing import Final, Literal
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.paging import SortColumn, paged
 
@@ -111,5 +111,5 @@ async def record_ended_sanction(tx: Transaction, key: str, sanction: str, now: d
 
 async def list_ended_sanctions(tx: Transaction, since: datetime) -> list[EndedSanction]:
     """Return the sanctions that lists have ended since a time, oldest first, unless a message has confirmed the end."""
-    rows = await tx.rows("license_holds.ended_sanctions", since=format_db_timestamp(since))
+    rows = await tx.rows("license_holds.ended_sanctions", since=since)
     return [build_from_row(EndedSanction, row) for row in rows]

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import datetime
 
 from messages.message import normalize_address
-from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp
+from store.contract import Row, Transaction, parse_optional_timestamp
 from store.fields import build_from_row
 
 
@@ -42,15 +42,15 @@ async def count_failure(tx: Transaction, address: str, *, now: datetime, counts_
     (row,) = await tx.rows(
         "logins.failed",
         address_key=normalize_address(address),
-        now=format_db_timestamp(now),
-        counts_from=format_db_timestamp(counts_from),
+        now=now,
+        counts_from=counts_from,
     )
     return _read_failures(row)
 
 
 async def lock(tx: Transaction, address: str, *, until: datetime) -> None:
     """Lock the address until the given time."""
-    await tx.run("logins.lock", address_key=normalize_address(address), locked_until=format_db_timestamp(until))
+    await tx.run("logins.lock", address_key=normalize_address(address), locked_until=until)
 
 
 async def clear(tx: Transaction, address: str) -> None:
@@ -66,8 +66,8 @@ async def delete_old(tx: Transaction, before: datetime, *, locked_before: dateti
     """
     return await tx.run(
         "logins.forget_before",
-        moment=format_db_timestamp(before),
-        locked_before=format_db_timestamp(locked_before),
+        moment=before,
+        locked_before=locked_before,
         limit=page,
     )
 

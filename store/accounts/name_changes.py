@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 
 
 async def list_unconfirmed(tx: Transaction, since: datetime, until: datetime) -> dict[str, datetime]:
     """Return when each user last reported a name between two times, if no administrator has confirmed it."""
-    rows = await tx.rows("name_changes.unconfirmed", since=format_db_timestamp(since), until=format_db_timestamp(until))
+    rows = await tx.rows("name_changes.unconfirmed", since=since, until=until)
     return {row["account_id"]: parse_timestamp(row["changed_at"]) for row in rows}

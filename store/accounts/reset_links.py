@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.message import normalize_address
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 
 
@@ -66,7 +66,7 @@ async def invalidate_all(tx: Transaction, account_id: str) -> None:
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` reset links from before this time. Return how many; 0 means that none are left."""
-    return await tx.run("resets.forget_before", moment=format_db_timestamp(before), limit=page)
+    return await tx.run("resets.forget_before", moment=before, limit=page)
 
 
 async def insert_address_change(tx: Transaction, link: SentLink, now: datetime) -> None:

@@ -58,8 +58,7 @@ async def count_rosters(tx: Transaction) -> int:
 
 async def count_reminder(tx: Transaction, supervisor_id: str, scheduled_on: date) -> bool:
     """Store that the reminder for this day was sent. Return False if it was stored already."""
-    last_on = scheduled_on.isoformat()
-    return await tx.run("roster_reminders.count_reminder", supervisor_id=supervisor_id, last_on=last_on) == 1
+    return await tx.run("roster_reminders.count_reminder", supervisor_id=supervisor_id, last_on=scheduled_on) == 1
 
 
 async def count_delegate_searches(tx: Transaction, supervisor_id: str, since: datetime) -> int:

@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.message import normalize_address
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import read_one, run_with_attribute_parameters
 
 Holder = Literal["account", "applicant", "link", "code", "launch"]
@@ -70,7 +70,7 @@ async def end_all(tx: Transaction) -> None:
 
 async def delete_expired(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sessions that ended before this time. Return how many; 0 means that none are left."""
-    return await tx.run("sessions.forget_before", moment=format_db_timestamp(before), limit=page)
+    return await tx.run("sessions.forget_before", moment=before, limit=page)
 
 
 async def is_pharmacy_contact(tx: Transaction, address: str) -> bool:

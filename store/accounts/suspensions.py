@@ -12,7 +12,7 @@ from dataclasses import dataclass, field
 from datetime import date, datetime
 from typing import Literal
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.fields import run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -63,7 +63,7 @@ async def begin(tx: Transaction, account_id: str, cause: Cause, *, until_on: dat
 
 async def end(tx: Transaction, account_id: str, cause: Cause, *, now: datetime) -> bool:
     """End the suspension for this cause. Return False if there is none."""
-    return await tx.run("standing.end", account_id=account_id, cause=cause, ended_at=format_db_timestamp(now)) == 1
+    return await tx.run("standing.end", account_id=account_id, cause=cause, ended_at=now) == 1
 
 
 async def list_causes(tx: Transaction, account_id: str) -> list[Cause]:
@@ -74,13 +74,13 @@ async def list_causes(tx: Transaction, account_id: str) -> list[Cause]:
 async def expired(tx: Transaction, today: date, *, page: int = 500) -> AsyncIterator[Sequence[Suspension]]:
     """Yield the temporary suspensions whose end date has come, page by page."""
     after: PageKey = {"after_on": SortColumn("until_on", starts_after=""), "after_no": SortColumn("no", starts_after=0)}
-    async for rows in paged(tx, "standing.over", page=page, after=after, today=today.isoformat()):
+    async for rows in paged(tx, "standing.over", page=page, after=after, today=today):
         yield [Suspension(row["account_id"], row["cause"]) for row in rows]
 
 
 async def expired_causes(tx: Transaction, account_id: str, today: date) -> Sequence[Cause]:
     """Return the causes of an account's temporary suspensions that are over."""
-    return [row["cause"] for row in await tx.rows("standing.over_for", account_id=account_id, today=today.isoformat())]
+    return [row["cause"] for row in await tx.rows("standing.over_for", account_id=account_id, today=today)]
 
 
 async def record(tx: Transaction, account_id: str, change: AccountChange) -> None:
@@ -90,7 +90,7 @@ async def record(tx: Transaction, account_id: str, change: AccountChange) -> Non
 
 async def list_withdrawals_after(tx: Transaction, account_id: str, moment: datetime) -> set[str]:
     """Return which of ``suspended``, ``deactivated`` and ``revoked`` an account has become after this moment."""
-    rows = await tx.rows("standing.withdrawals_after", account_id=account_id, moment=format_db_timestamp(moment))
+    rows = await tx.rows("standing.withdrawals_after", account_id=account_id, moment=moment)
     return {row["what"] for row in rows}
 
 
@@ -102,9 +102,7 @@ async def has_changed_during_absence(tx: Transaction, account_id: str, *, absent
 async def reported_changes(tx: Transaction, since: datetime, until: datetime) -> dict[str, list[str]]:
     """Return the fields that users changed between two times, by account (rule 22)."""
     changed: dict[str, set[str]] = {}
-    for row in await tx.rows(
-        "standing.reported_changes", since=format_db_timestamp(since), until=format_db_timestamp(until)
-    ):
+    for row in await tx.rows("standing.reported_changes", since=since, until=until):
         # The rows have the columns of ``AccountChange``. An entry without field names is listed by what happened.
         field_names = row["reason"] or row["what"]
         changed.setdefault(row["account_id"], set()).update(field_names.split(", "))
@@ -113,7 +111,7 @@ async def reported_changes(tx: Transaction, since: datetime, until: datetime) ->
 
 async def report_eligibility(tx: Transaction, account_id: str, reason: str, now: datetime) -> None:
     """Ask the administrators to check a reported change (rule 22)."""
-    await tx.run("standing.report_eligibility", account_id=account_id, why=reason, reported_at=format_db_timestamp(now))
+    await tx.run("standing.report_eligibility", account_id=account_id, why=reason, reported_at=now)
 
 
 async def decide_eligibility(
@@ -128,7 +126,7 @@ async def decide_eligibility(
         account_id=account_id,
         state=state,
         decided_by=by,
-        decided_at=format_db_timestamp(now),
+        decided_at=now,
     )
     return changed == 1
 

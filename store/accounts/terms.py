@@ -41,7 +41,7 @@ async def get(tx: Transaction, version: str) -> Terms | None:
 
 async def get_current(tx: Transaction, today: date) -> Terms | None:
     """Return the version that applies on a date. None if there is none yet."""
-    return await read_one(tx, Terms, "terms.in_force", today=today.isoformat())
+    return await read_one(tx, Terms, "terms.in_force", today=today)
 
 
 async def accept(tx: Transaction, account_id: str, version: str, *, accepted_at: datetime, now: datetime) -> bool:

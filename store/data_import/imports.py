@@ -16,7 +16,7 @@ from messages.lists.accounts import NO_PASSWORD_ON
 from messages.message import normalize_address
 from messages.registration import Applicant
 from store.accounts import credentials
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.dispensing.dispensations import Content, build_key_parameters
 from store.dispensing.dispensers import build_exemption_key
 from store.fields import build_from_row, read_one, run_with_attribute_parameters
@@ -124,10 +124,10 @@ async def insert_link(
 ) -> bool:
     """Store an approved link between a delegate and a supervisor. Return False if the two have or had one."""
     ids = {"delegate_id": delegate_id, "supervisor_id": supervisor_id}
-    if not await tx.run("imports.link", **ids, linked_at=format_db_timestamp(linked_at), seq=seq):
+    if not await tx.run("imports.link", **ids, linked_at=linked_at, seq=seq):
         return False
     # Supervisors must confirm their list of delegates regularly. The first interval begins now.
-    await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=format_db_timestamp(now))
+    await tx.run("imports.start_roster", supervisor_id=supervisor_id, confirmed_at=now)
     return True
 
 
@@ -175,7 +175,7 @@ async def lock_dispensers(tx: Transaction, keys: Collection[str]) -> None:
 
 async def close_dispenser(tx: Transaction, dispenser: str, closed_on: date) -> None:
     """Store a closing day that a later import may replace."""
-    await tx.run("imports.close_dispenser", dispenser=dispenser, closed_on=closed_on.isoformat())
+    await tx.run("imports.close_dispenser", dispenser=dispenser, closed_on=closed_on)
 
 
 async def find_exemption(tx: Transaction, dispenser: str, reason: str, from_on: date) -> StoredExemption | None:
@@ -188,12 +188,12 @@ async def insert_exemption(
 ) -> None:
     """Store an exemption whose end a later import may replace."""
     key = build_exemption_key(dispenser, reason, from_on)
-    await tx.run("imports.exempt", **key, to_on=(to_on or date.max).isoformat(), seq=seq)
+    await tx.run("imports.exempt", **key, to_on=to_on or date.max, seq=seq)
 
 
 async def set_exemption_end(tx: Transaction, exemption: StoredExemption, to_on: date) -> None:
     """Store an end that a later import may replace."""
-    await tx.run("imports.end_exemption", no=exemption.no, to_on=to_on.isoformat())
+    await tx.run("imports.end_exemption", no=exemption.no, to_on=to_on)
 
 
 async def has_licenses(tx: Transaction) -> bool:

@@ -37,7 +37,7 @@ async def fill_queue(tx: Transaction, per_day: int) -> int:
     if not per_day:
         return 0
     # ``never`` is the placeholder date of accounts whose password was never set.
-    return await tx.run("invitations.line_up", per_day=per_day, never=NO_PASSWORD_ON.isoformat())
+    return await tx.run("invitations.line_up", per_day=per_day, never=NO_PASSWORD_ON)
 
 
 async def clear_queue(tx: Transaction) -> None:
@@ -73,4 +73,4 @@ async def load_next_invitees(tx: Transaction, *, limit: int) -> Sequence[Invitee
 
 async def mark_invited(tx: Transaction, account_id: str, day: date) -> bool:
     """Record that a user was invited on this day. Return False if the user is no longer in the queue."""
-    return await tx.run("invitations.mark", account_id=account_id, invited_on=day.isoformat()) == 1
+    return await tx.run("invitations.mark", account_id=account_id, invited_on=day) == 1

@@ -99,8 +99,8 @@ async def compare_extract(tx: Transaction, request: ImportComparison, *, seq: in
         "snapshots.imported",
         after_seq=request.after_seq,
         to_seq=page.to_seq,
-        first_on=min(period.first_on for period in request.periods).isoformat(),
-        last_on=max(period.last_on for period in request.periods).isoformat(),
+        first_on=min(period.first_on for period in request.periods),
+        last_on=max(period.last_on for period in request.periods),
     )
     batch_seqs = frozenset(request.batch_seqs)
     extract = _Extract(backdate_extract_time(request.extracted_at), batch_seqs, max(batch_seqs, default=0))
@@ -178,8 +178,8 @@ async def withdraw_missing(tx: Transaction, request: ImportWithdrawal, *, now: d
         "snapshots.older",
         after_seq=request.after_seq,
         to_seq=page.to_seq,
-        first_on=request.period.first_on.isoformat(),
-        last_on=request.period.last_on.isoformat(),
+        first_on=request.period.first_on,
+        last_on=request.period.last_on,
         said_at=reported_at,
         limit=request.limit,
     )

@@ -16,7 +16,7 @@ from datetime import date, datetime
 from typing import Final
 
 from messages.message import normalize_address
-from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
+from store.contract import Transaction, parse_optional_timestamp
 from store.fields import read_one
 
 MOVED_AWAY: Final = "moved away"
@@ -34,7 +34,7 @@ class Vacancy:
 async def load_open_dispensers(tx: Transaction, today: date) -> Mapping[str, set[str]]:
     """Return the keys of the dispensers that have not closed, by the normalized address of each of their contacts."""
     keys_by_address = defaultdict(set)
-    for row in await tx.rows("contact_access.of_open_dispensers", today=today.isoformat()):
+    for row in await tx.rows("contact_access.of_open_dispensers", today=today):
         for address in filter(None, (row["contact_email"], *json.loads(row["further_contacts"]))):
             keys_by_address[normalize_address(address)].add(row["dispenser"])
     return keys_by_address
@@ -60,9 +60,7 @@ async def get_vacancy(tx: Transaction, address: str) -> Vacancy | None:
 
 async def put_vacancy(tx: Transaction, address: str, now: datetime) -> None:
     """Store that an account has moved away from a contact's address."""
-    await tx.run(
-        "contact_access.put_vacancy", address_key=normalize_address(address), moved_at=format_db_timestamp(now)
-    )
+    await tx.run("contact_access.put_vacancy", address_key=normalize_address(address), moved_at=now)
 
 
 async def end_vacancy(tx: Transaction, address: str) -> None:

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import read_one
 
 NOT_DISPENSED: Final = "The pharmacy confirmed that the prescription was not dispensed."
@@ -37,7 +37,7 @@ async def close_error(
     tx: Transaction, record: RejectedRecord, *, pharmacy_number: str, contact: str, now: datetime
 ) -> bool:
     """Close a record's error, and store which contact did so. Return False if another transaction closed it first."""
-    if not await tx.run("dismissed_errors.close", error_id=record.error_id, closed_at=format_db_timestamp(now)):
+    if not await tx.run("dismissed_errors.close", error_id=record.error_id, closed_at=now):
         return False
     await tx.run(
         "submissions.insert_closing",
@@ -46,6 +46,6 @@ async def close_error(
         errors=1,
         administrator=contact,
         reason=NOT_DISPENSED,
-        closed_at=format_db_timestamp(now),
+        closed_at=now,
     )
     return True

@@ -38,8 +38,7 @@ async def page_overdue(
 ) -> AsyncIterator[Sequence[DispenserHistory]]:
     """Yield the dispensers of a kind that have gaps, or have reported nothing after a day, page by page (rule 42)."""
     after = {"after_day": SortColumn("covered_to", starts_after=""), "after": SortColumn("dispenser", starts_after="")}
-    day = covered_to.isoformat()
-    async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=day):
+    async for rows in paged(tx, "dispensers.behind", page=page, after=after, kind=kind, covered_to=covered_to):
         yield await read_with_periods(tx, rows)
 
 
@@ -70,9 +69,7 @@ async def load_incomplete(
 
     Their ``rejected_days`` are not loaded.
     """
-    rows = await tx.rows(
-        "dispensers.incomplete", numbers=json.dumps(sorted(numbers)), covered_to=covered_to.isoformat()
-    )
+    rows = await tx.rows("dispensers.incomplete", numbers=json.dumps(sorted(numbers)), covered_to=covered_to)
     histories = await read_with_periods(tx, rows, with_rejected_days=False)
     return {row["number"]: history for row, history in zip(rows, histories, strict=True)}
 
@@ -144,7 +141,7 @@ async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Map
 
 async def load_zero_periods_between(tx: Transaction, dispenser: str, from_on: date, to_on: date) -> list[Period]:
     """Return the periods of a dispenser's zero reports that include one of these days."""
-    days = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    days = {"from_on": from_on, "to_on": to_on}
     rows = await tx.rows("dispensers.zero_periods_between", dispenser=dispenser, **days)
     return [_read_zero_period(row) for row in rows]
 

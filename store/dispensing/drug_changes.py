@@ -15,7 +15,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, Value, format_db_timestamp
+from store.contract import Transaction, Value
 from store.dispensing.drugs import DrugTableContents, encode_entry, list_device_labelers, resolve_drug
 from store.dispensing.program_numbers import request_check_of_programs
 from store.reviews import changed_drugs
@@ -87,7 +87,7 @@ async def write_changes(tx: Transaction, changes: Changes, *, now: datetime) -> 
     If a drug has changed, the treatments and clinical alerts of its patients are recalculated.
     """
     # This updates the table's version, but only if it is still the one from which the changes were computed.
-    if not await tx.run("drugs.take_turn", changed_at=format_db_timestamp(now), seen=changes.seen):
+    if not await tx.run("drugs.take_turn", changed_at=now, seen=changes.seen):
         return False
     for statement, rows in changes.rows.items():
         await tx.insert_all(statement, rows)

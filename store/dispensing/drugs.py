@@ -317,16 +317,14 @@ async def has_bulk(tx: Transaction) -> bool:
 
 async def count_dispensed(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
     """Count the active records that were received in a period, by product or list of ingredients."""
-    rows = await tx.rows(
-        "drugs.dispensed", received_from=received_from.isoformat(), received_to=received_to.isoformat()
-    )
+    rows = await tx.rows("drugs.dispensed", received_from=received_from, received_to=received_to)
     return list(map(_read_dispensed, rows))
 
 
 async def count_submitted(tx: Transaction, *, received_from: date, received_to: date) -> list[Dispensed]:
     """Count like ``count_dispensed``, but without imported records, and for each day on its own."""
     days = [received_from + timedelta(days=offset) for offset in range((received_to - received_from).days + 1)]
-    return [_read_dispensed(row) for day in days for row in await tx.rows("drugs.submitted", day=day.isoformat())]
+    return [_read_dispensed(row) for day in days for row in await tx.rows("drugs.submitted", day=day)]
 
 
 def _read_dispensed(row: Row) -> Dispensed:

@@ -114,7 +114,7 @@ async def insert(
         sender=sender,
         number=number,
         checks=checks,
-        reported_on=reported_on.isoformat(),
+        reported_on=reported_on,
         file_digest="",
         awaited_records=json.dumps(sorted(awaited_records)),
         special_changes=json.dumps(sorted(special_changes.items())),

@@ -51,22 +51,22 @@ async def resume(tx: Transaction, dispensers: Collection[str], *, today: date) -
         if next_fill_on == exemption.ending_fill_on:  # Another fill of that day is still active.
             continue
         to_on = _compute_resumed_end(exemption, next_fill_on)
-        filled_on = next_fill_on.isoformat() if next_fill_on else None
-        await tx.run("fill_ended_exemptions.resume", no=exemption.no, to_on=to_on.isoformat(), filled_on=filled_on)
+        await tx.run("fill_ended_exemptions.resume", no=exemption.no, to_on=to_on, filled_on=next_fill_on)
         resumed.add(exemption.dispenser)
     return resumed
 
 
 async def _load_with_voided_fill(tx: Transaction, dispensers: Collection[str], *, since: date) -> list[_EndedExemption]:
     keys = json.dumps(sorted(dispensers))
-    rows = await tx.rows("fill_ended_exemptions.with_voided_fill", dispensers=keys, since=since.isoformat())
+    rows = await tx.rows("fill_ended_exemptions.with_voided_fill", dispensers=keys, since=since)
     return [build_from_row(_EndedExemption, row) for row in rows]
 
 
 async def _find_next_fill_day(tx: Transaction, exemption: _EndedExemption) -> date | None:
     """Return the first day with an active fill, from the day of the fill that ended the exemption."""
-    from_on = exemption.ending_fill_on.isoformat()
-    (row,) = await tx.rows("fill_ended_exemptions.next_fill", dispenser=exemption.dispenser, from_on=from_on)
+    (row,) = await tx.rows(
+        "fill_ended_exemptions.next_fill", dispenser=exemption.dispenser, from_on=exemption.ending_fill_on
+    )
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
 
 

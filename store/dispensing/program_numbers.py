@@ -88,7 +88,7 @@ async def record_change(tx: Transaction, check: PendingCheck, change: MarksChang
         "program_numbers.record_change",
         number=check.number,
         dispenser=check.dispenser,
-        changed_on=change.changed_on.isoformat(),
+        changed_on=change.changed_on,
         changed_seq=change.upto_seq,
     )
 

@@ -36,5 +36,5 @@ async def put_all(tx: Transaction, rejections: Iterable[UnauthorizedSubmission])
 
 async def list_open(tx: Transaction, today: date) -> list[UnauthorizedSubmission]:
     """Return the recent rejections of senders that are still not authorized, oldest first."""
-    rows = await tx.rows("unauthorized_submissions.since", since=(today - _OPEN_FOR).isoformat())
+    rows = await tx.rows("unauthorized_submissions.since", since=today - _OPEN_FOR)
     return [build_from_row(UnauthorizedSubmission, row) for row in rows]

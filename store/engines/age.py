@@ -8,7 +8,7 @@ from importlib import metadata
 from typing import Final
 
 from messages.errors import Misconfigured
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.statements import migrations
 
 RETIRED: Final = "999.0.0 (this database was retired by `pmp move`)"
@@ -42,8 +42,8 @@ async def list_migration_blockers(tx: Transaction, now: datetime, heartbeat_time
     rows = await tx.rows(
         "age.other_releases",
         version=metadata.version("pmp"),
-        since=format_db_timestamp(now - heartbeat_timeout),
-        until=format_db_timestamp(now + heartbeat_timeout),  # A wrong clock's heartbeat must not block for years.
+        since=now - heartbeat_timeout,
+        until=now + heartbeat_timeout,  # A wrong clock's heartbeat must not block for years.
     )
     return [f"{row['machine']} ({row['version']})" for row in rows]
 

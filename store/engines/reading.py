@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from functools import cache
 from typing import Final
 
-from store.contract import Row, Store, Transaction, Value
+from store.contract import Parameter, Row, Store, Transaction, Value
 from store.statements import statements
 
 _LOCKING_SQL: Final = re.compile(r"\bFOR (NO KEY |KEY )?(UPDATE|SHARE)\b|pg_\w*advisory")
@@ -28,13 +28,13 @@ class SnapshotPerQuery(Transaction):
     store: Store
     writes: int = 0
 
-    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+    async def rows(self, statement: str, **values: Parameter) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
         if statement in _list_writing_statements():
             raise NeedsWriter(statement)
         return await self.store.read(lambda tx: tx.rows(statement, **values))
 
-    async def run(self, statement: str, **_values: Value) -> int:
+    async def run(self, statement: str, **_values: Parameter) -> int:
         """Refuse ``Transaction.run``."""
         raise NeedsWriter(statement)
 

@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.conduct import Finding, What
-from store.contract import Conflict, Transaction, format_db_timestamp
+from store.contract import Conflict, Transaction
 from store.fields import build_from_row, collect_parameters, read_one, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -136,7 +136,7 @@ async def open_cases(tx: Transaction, *, page: int = 500) -> AsyncIterator[Seque
 
 async def closed_between(tx: Transaction, since: datetime, until: datetime) -> list[tuple[str, str]]:
     """Return the reference and the outcome of each case that was closed between two times."""
-    rows = await tx.rows("conduct.closed_between", since=format_db_timestamp(since), until=format_db_timestamp(until))
+    rows = await tx.rows("conduct.closed_between", since=since, until=until)
     return [(row["reference"], row["outcome"]) for row in rows]
 
 

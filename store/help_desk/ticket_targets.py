@@ -70,7 +70,7 @@ async def end(tx: Transaction, ticket: Ticket, act: Act, now: datetime, *, targe
         "ticket_targets.end",
         ticket_no=ticket.no,
         what=target or "",
-        ended_at=format_db_timestamp(now),
+        ended_at=now,
         ended_by=act,
     )
 
@@ -83,7 +83,7 @@ async def iter_due_notifications(
         "after_at": SortColumn("speaks_at", starts_after=""),
         "after_no": SortColumn("no", starts_after=0),
     }
-    async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=format_db_timestamp(now)):
+    async for rows in paged(tx, "ticket_targets.speaking", page=page, after=after, now=now):
         yield [(build_from_row(TargetNotice, row), parse_timestamp(row["speaks_at"])) for row in rows]
 
 
@@ -94,16 +94,14 @@ async def mark_notified(tx: Transaction, notice: TargetNotice, scheduled_at: dat
     read, or if its target has ended.
     """
     next_at = None if notice.due_at <= now else format_db_timestamp(notice.due_at)
-    changed_count = await tx.run(
-        "ticket_targets.spoken", no=notice.no, speaks_at=format_db_timestamp(scheduled_at), next_at=next_at
-    )
+    changed_count = await tx.run("ticket_targets.spoken", no=notice.no, speaks_at=scheduled_at, next_at=next_at)
     return changed_count == 1
 
 
 async def iter_missed(tx: Transaction, now: datetime, *, page: int = 500) -> AsyncIterator[Sequence[MissedTarget]]:
     """Yield the open targets that were missed, oldest first, page by page."""
     after: PageKey = {"after_due": SortColumn("due_at", starts_after=""), "after_no": SortColumn("no", starts_after=0)}
-    async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=format_db_timestamp(now)):
+    async for rows in paged(tx, "ticket_targets.past", page=page, after=after, now=now):
         yield [
             MissedTarget(row["number"], row["category"], row["what"], parse_timestamp(row["due_at"])) for row in rows
         ]

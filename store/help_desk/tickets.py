@@ -11,7 +11,7 @@ from typing import Literal
 from messages.message import normalize_address
 from messages.ticket import Category, TicketOpened
 from messages.values.ticket_turns import select_unanswered
-from store.contract import Conflict, Transaction, format_db_timestamp
+from store.contract import Conflict, Transaction
 from store.fields import build_from_row, collect_parameters, read_one, run_with_attribute_parameters
 
 State = Literal["open", "resolved", "closed"]
@@ -129,7 +129,7 @@ async def change_requester(tx: Transaction, old_email: str, new_email: str, *, e
         "tickets.change_requester",
         email_key=normalize_address(old_email),
         new_email=new_email,
-        ended_since=format_db_timestamp(ended_since),
+        ended_since=ended_since,
     )
 
 

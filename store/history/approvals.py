@@ -99,8 +99,7 @@ async def set_pages(tx: Transaction, request_id: str, pages: Sequence[CollectedP
 
 async def take_back(tx: Transaction, request_id: str, *, reason: str, now: datetime) -> bool:
     """Deny a request that was approved. Return False if it is pending or denied."""
-    taken_back_at = format_db_timestamp(now)
-    return await tx.run("approvals.take_back", request_id=request_id, reason=reason, taken_back_at=taken_back_at) > 0
+    return await tx.run("approvals.take_back", request_id=request_id, reason=reason, taken_back_at=now) > 0
 
 
 async def load_page_patients(tx: Transaction, request_id: str, page: CollectedPage) -> list[str]:

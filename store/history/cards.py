@@ -53,7 +53,7 @@ async def put_all(
 
 async def is_valid(tx: Transaction, card: Card, *, today: date) -> bool:
     """Return whether the card belongs to this holder and is valid today."""
-    return await tx.row("cards.valid", card=card.card, holder=card.holder, today=today.isoformat()) is not None
+    return await tx.row("cards.valid", card=card.card, holder=card.holder, today=today) is not None
 
 
 async def has_any(tx: Transaction) -> bool:
@@ -64,7 +64,7 @@ async def has_any(tx: Transaction) -> bool:
 async def load_valid(tx: Transaction, cards: Iterable[Card], *, today: date, as_of: datetime) -> set[Card]:
     """Return the stored, valid cards with these numbers, whoever holds them, unless a list after ``as_of`` supplied them."""
     numbers = json.dumps([card.card for card in cards])
-    rows = await tx.rows("cards.valid_among", cards=numbers, today=today.isoformat(), as_of=format_db_timestamp(as_of))
+    rows = await tx.rows("cards.valid_among", cards=numbers, today=today, as_of=as_of)
     return {Card(*row) for row in rows}
 
 

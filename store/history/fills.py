@@ -56,8 +56,8 @@ async def load_by_patient_keys(
         keys=json.dumps(sorted(keys)),
         from_month=to_month_number(from_on.isoformat()),
         to_month=to_month_number(to_on.isoformat()),
-        from_on=from_on.isoformat(),
-        to_on=to_on.isoformat(),
+        from_on=from_on,
+        to_on=to_on,
         limit=limit,
     )
 
@@ -86,7 +86,7 @@ async def load_by_dispenser(
     tx: Transaction, dispenser: str, *, from_on: date, to_on: date, limit: int
 ) -> FillSearchResult:
     """Return the newest active records of a pharmacy that were filled between two days."""
-    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    period = {"from_on": from_on, "to_on": to_on}
     rows = await tx.rows("fills.of_dispenser", dispenser=dispenser, **period, limit=limit)
     return FillSearchResult(sort_newest_first(rows), complete_to=None)
 
@@ -98,7 +98,7 @@ async def load_unread_fills(tx: Transaction, *, from_on: date, to_on: date) -> F
     order both reads could miss a record.
     """
     oldest = await find_oldest_range(tx, await load_progress(tx), limit=UNREAD_MAX)
-    period = {"from_on": from_on.isoformat(), "to_on": to_on.isoformat()}
+    period = {"from_on": from_on, "to_on": to_on}
     rows = await tx.rows("fills.unread", after=oldest.after_seq, upto=oldest.last_seq, **period)
     return FillSearchResult(list(rows), complete_to=await received_at(tx, oldest.first_omitted_seq))
 
@@ -130,9 +130,7 @@ async def load_by_birth_date(
     if not scope.spans:
         return ()
     messages = {"seqs": json.dumps(scope.seqs), "spans": json.dumps(scope.spans)}
-    return await tx.rows(
-        "unread.born_on", born_on=born_on, **messages, from_on=from_on.isoformat(), to_on=to_on.isoformat()
-    )
+    return await tx.rows("unread.born_on", born_on=born_on, **messages, from_on=from_on, to_on=to_on)
 
 
 async def load_patients_by_sound(

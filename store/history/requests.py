@@ -133,7 +133,7 @@ async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | No
 
 async def set_date_of_death(tx: Transaction, request_id: str, died_on: date) -> None:
     """Store the date of death that a medical examiner gave (rule 99)."""
-    await tx.run("history.set_date_of_death", request_id=request_id, died_on=died_on.isoformat())
+    await tx.run("history.set_date_of_death", request_id=request_id, died_on=died_on)
 
 
 async def load_date_of_death(tx: Transaction, request_id: str) -> date | None:
@@ -174,7 +174,7 @@ async def settle(
         state=state,
         persons=persons,
         patient_ids=json.dumps(patient_ids),
-        answered_at=format_db_timestamp(now),
+        answered_at=now,
     )
 
 
@@ -199,10 +199,10 @@ async def decide(
         request_id=request_id,
         state=state,
         decided_by=by,
-        decided_at=format_db_timestamp(now),
-        from_on=period.from_on.isoformat(),
-        to_on=period.to_on.isoformat(),
-        collect_until=collect_until.isoformat(),
+        decided_at=now,
+        from_on=period.from_on,
+        to_on=period.to_on,
+        collect_until=collect_until,
         reason=reason,
     )
 
@@ -231,7 +231,7 @@ async def page_accesses(
     Only the accounts of users who treat patients are included. The requester of a command's access is its operator.
     """
     # Requests are numbered in the order of their arrival, so the pages start at the first number in the period.
-    first_request = await tx.row("history.first_since", since=format_db_timestamp(since))
+    first_request = await tx.row("history.first_since", since=since)
     if first_request is None:
         return
     after = {"after": SortColumn("no", starts_after=first_request["no"] - 1)}
@@ -248,7 +248,7 @@ def _read_accesses(row: Row) -> list[PatientAccess]:
 
 async def uncollected(tx: Transaction, *, today: date, page: int = 1000) -> AsyncIterator[Sequence[int]]:
     """Yield the row numbers of the approved requests that were not collected in time, page by page."""
-    async for rows in paged(tx, "history.uncollected", page=page, after=_BY_NUMBER, today=today.isoformat()):
+    async for rows in paged(tx, "history.uncollected", page=page, after=_BY_NUMBER, today=today):
         yield [row["no"] for row in rows]
 
 
@@ -260,12 +260,12 @@ async def iter_approved(tx: Transaction, *, page: int = 1000) -> AsyncIterator[S
 
 async def close_pending(tx: Transaction, request_id: str, *, reason: str, now: datetime) -> None:
     """Deny a request without an administrator, unless one has decided it."""
-    await tx.run("history.close_pending", request_id=request_id, reason=reason, decided_at=format_db_timestamp(now))
+    await tx.run("history.close_pending", request_id=request_id, reason=reason, decided_at=now)
 
 
 async def expire_one(tx: Transaction, no: int, *, today: date) -> None:
     """Expire the request with this row number, if it is still approved and its last day has passed."""
-    await tx.run("history.expire_one", no=no, today=today.isoformat())
+    await tx.run("history.expire_one", no=no, today=today)
 
 
 async def page_requests(
@@ -276,7 +276,7 @@ async def page_requests(
         "from_at": SortColumn("asked_at", starts_after=format_db_timestamp(from_at)),
         "after": SortColumn("no", starts_after=0),
     }
-    async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=format_db_timestamp(to_at)):
+    async for rows in paged(tx, "history.page_between", page=page, after=after, to_at=to_at):
         yield [request_from_row(row) for row in rows]
 
 
@@ -287,14 +287,14 @@ async def count_since(tx: Transaction, since: datetime, *, limit: int) -> int:
 
 async def count_recent_searches(tx: Transaction, requester_id: str, *, now: datetime, minutes: int) -> int:
     """Return how often a user has searched in the last minutes. Required reports do not count."""
-    since = format_db_timestamp(now - timedelta(minutes=minutes))
+    since = now - timedelta(minutes=minutes)
     row = await tx.row("history.searches_since", requester_id=requester_id, since=since)
     return 0 if row is None else int(row["number"])
 
 
 async def load_recent_search_times(tx: Transaction, requester_id: str, *, since: datetime) -> list[datetime]:
     """Return when a user has searched since a time, oldest first. Required reports do not count."""
-    rows = await tx.rows("history.search_times", requester_id=requester_id, since=format_db_timestamp(since))
+    rows = await tx.rows("history.search_times", requester_id=requester_id, since=since)
     return [parse_timestamp(row["asked_at"]) for row in rows]
 
 

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal, NamedTuple
 
-from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp, to_stored_value
 from store.fields import collect_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -65,7 +65,7 @@ async def insert(tx: Transaction, view: View, patients: Iterable[tuple[str, str]
         for key, suffix in patients
     ]
     if rows:  # Each has the parameters in the order of the statement.
-        await tx.insert_all("views.add", [tuple(row.values()) for row in rows])
+        await tx.insert_all("views.add", [tuple(map(to_stored_value, row.values())) for row in rows])
 
 
 async def load_staff_views(tx: Transaction, key: str, *, limit: int) -> Sequence[Row]:
@@ -81,7 +81,7 @@ async def iter_staff_searches(tx: Transaction, from_at: datetime, to_at: datetim
         "after": SortColumn("no", starts_after=0),
     }
     for statement in ("views.match_searches", "views.audit_searches"):
-        async for rows in paged(tx, statement, page=_PAGE, after=after, to_at=format_db_timestamp(to_at)):
+        async for rows in paged(tx, statement, page=_PAGE, after=after, to_at=to_at):
             for row in rows:
                 is_about_patient = bool(row["criteria"])  # The audit of a user has no criteria.
                 if is_about_patient:

@@ -36,7 +36,7 @@ async def load_quarter(tx: Transaction, quarter: str) -> ListedQuarter:
 
 async def finish_mailing(tx: Transaction, quarter: str, today: date) -> None:
     """Record that all emails about a quarter are in the outbox."""
-    await tx.run("figures.finish_mailing", quarter=quarter, finished_on=today.isoformat())
+    await tx.run("figures.finish_mailing", quarter=quarter, finished_on=today)
 
 
 async def is_mailed(tx: Transaction, quarter: str) -> bool:

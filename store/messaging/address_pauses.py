@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import build_from_row, run_with_attribute_parameters
 
 _PAUSE_MIN: Final = timedelta(days=1)
@@ -42,7 +42,7 @@ async def begin(tx: Transaction, pause: Pause, *, ends_at: datetime | None = Non
 
 async def select_paused(tx: Transaction, keys: Collection[str], now: datetime) -> frozenset[str]:
     """Return which of these normalized addresses get only urgent emails now."""
-    rows = await tx.rows("address_pauses.paused_among", keys=json.dumps(sorted(keys)), now=format_db_timestamp(now))
+    rows = await tx.rows("address_pauses.paused_among", keys=json.dumps(sorted(keys)), now=now)
     return frozenset(row["address_key"] for row in rows)
 
 
@@ -53,11 +53,11 @@ async def list_without_end(tx: Transaction) -> list[Pause]:
 
 async def list_reached(tx: Transaction, sent_by: datetime) -> list[str]:
     """Return the suppressed addresses that were sent an email after their pause and by the given time, without a failure."""
-    rows = await tx.rows("address_pauses.reached", sent_by=format_db_timestamp(sent_by))
+    rows = await tx.rows("address_pauses.reached", sent_by=sent_by)
     return [row["address_key"] for row in rows]
 
 
 async def list_resumed(tx: Transaction, since: datetime, until: datetime) -> frozenset[str]:
     """Return the normalized addresses whose ordinary emails began to flow again in a period."""
-    rows = await tx.rows("address_pauses.resumed", since=format_db_timestamp(since), until=format_db_timestamp(until))
+    rows = await tx.rows("address_pauses.resumed", since=since, until=until)
     return frozenset(row["address_key"] for row in rows)

@@ -19,7 +19,7 @@ import lz4.block
 
 from messages.codec import unpacked_size
 from messages.envelope import Envelope, Key
-from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_optional_timestamp, parse_timestamp
 from store.fields import build_from_row
 from store.operations import attempt_log
 
@@ -96,7 +96,7 @@ async def put_all(
             properties=envelope.properties_json(),
             body_bytes=len(envelope.body),
             unpacked_bytes=unpacked_size(envelope.body, envelope.content_encoding),
-            received_at=format_db_timestamp(received_at),
+            received_at=received_at,
         )
         if row is None:  # It is already in the backlog.
             continue
@@ -106,8 +106,8 @@ async def put_all(
         await tx.run(
             "receipts.place",
             no=row["no"],
-            taken_at=format_db_timestamp(taken_at),
-            arrived_at=format_db_timestamp(reached_broker_at),
+            taken_at=taken_at,
+            arrived_at=reached_broker_at,
         )
         await _insert_body(tx, row["no"], envelope.body)
 
@@ -158,9 +158,7 @@ async def lease(
     rows = _select_turn(waiting_rows, to_local_date)
     lease_id = secrets.token_hex(8)
     leased_range = {"first": rows[0]["no"], "last": rows[-1]["no"], "lease": lease_id}
-    await tx.run(
-        "backlog.lease", queue=queue, sender=sender, **leased_range, leased_until=format_db_timestamp(leased_until)
-    )
+    await tx.run("backlog.lease", queue=queue, sender=sender, **leased_range, leased_until=leased_until)
     bodies = _join_chunks(await tx.rows("backlog.bodies", **leased_range))
     messages = [_read_leased(row, bodies[row["no"]]) for row in rows if row["no"] in bodies]
     if not messages:  # The process whose lease had expired has just finished them.
@@ -223,7 +221,7 @@ def _read_leased(row: Row, body: bytes) -> LeasedEntry:
 async def renew(tx: Transaction, turn: SenderBatch, leased_until: datetime) -> None:
     """Keep the unfinished messages of a turn for longer."""
     for message in turn.messages.values():
-        await tx.run("backlog.renew", no=message.no, lease=turn.lease, leased_until=format_db_timestamp(leased_until))
+        await tx.run("backlog.renew", no=message.no, lease=turn.lease, leased_until=leased_until)
 
 
 async def release(tx: Transaction, turn: SenderBatch) -> None:
@@ -243,7 +241,7 @@ async def move_to_inbox(tx: Transaction, turn: SenderBatch, keys: Iterable[Key],
         message = turn.messages[key]
         if key in claimed:
             await tx.run("receipts.hand_over", seq=claimed[key], no=message.no)
-            await tx.run("backlog.date_back", seq=claimed[key], received_at=format_db_timestamp(message.received_at))
+            await tx.run("backlog.date_back", seq=claimed[key], received_at=message.received_at)
         else:  # A duplicate has no outcome that would end its attempt.
             await attempt_log.end(tx, key)
         if await tx.run("backlog.remove", no=message.no, lease=turn.lease):

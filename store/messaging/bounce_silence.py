@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.fields import build_from_row
 
 
@@ -39,11 +39,11 @@ async def find_last_failure(tx: Transaction) -> LastFailure | None:
 
 async def find_sending_period(tx: Transaction, since: datetime, count: int) -> tuple[datetime, datetime] | None:
     """Return when a mail server accepted the first and the last of the next ``count`` emails, or None if it got fewer."""
-    (row,) = await tx.rows("bounce_silence.sent", since=format_db_timestamp(since), limit=count)
+    (row,) = await tx.rows("bounce_silence.sent", since=since, limit=count)
     return (parse_timestamp(row["first_at"]), parse_timestamp(row["last_at"])) if row["count"] == count else None
 
 
 async def list_unbounced_probes(tx: Transaction, since: datetime) -> list[Probe]:
     """Return the probes since a time for which no failure is known."""
-    rows = await tx.rows("bounce_silence.probes", since=format_db_timestamp(since))
+    rows = await tx.rows("bounce_silence.probes", since=since)
     return [build_from_row(Probe, row) for row in rows]

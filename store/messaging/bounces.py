@@ -10,7 +10,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.message import normalize_address
-from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_timestamp
 from store.fields import build_from_row, read_count, run_with_attribute_parameters
 from store.messaging import address_pauses
 from store.messaging.address_pauses import Pause
@@ -78,9 +78,7 @@ async def suppress(tx: Transaction, bounce: Bounce) -> bool:
 
 async def restore(tx: Transaction, address: str, now: datetime) -> bool:
     """Allow email to an address again. Return False if it was not suppressed."""
-    return bool(
-        await tx.run("bounces.restore", address_key=normalize_address(address), restored_at=format_db_timestamp(now))
-    )
+    return bool(await tx.run("bounces.restore", address_key=normalize_address(address), restored_at=now))
 
 
 async def restore_if_reached(tx: Transaction, address: str, *, emailed_at: datetime, now: datetime) -> None:

@@ -14,7 +14,7 @@ from typing import Literal
 
 from messages.envelope import Envelope
 from messages.errors import FieldFault
-from store.contract import Row, Transaction, format_db_timestamp
+from store.contract import Row, Transaction
 from store.fields import collect_parameters, run_with_attribute_parameters
 from store.messaging import inbox
 from store.messaging.deferred import hash_cause, read_envelope
@@ -190,5 +190,5 @@ async def count_unauthorized(tx: Transaction, *, since: datetime, minimum: int) 
 
     Senders with fewer than ``minimum`` such messages are left out.
     """
-    rows = await tx.rows("dead_letters.unauthorised", since=format_db_timestamp(since), least=minimum)
+    rows = await tx.rows("dead_letters.unauthorised", since=since, least=minimum)
     return {row["sender"]: row["number"] for row in rows}

@@ -12,7 +12,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import build_from_row
 from store.paging import SortColumn, paged
 
@@ -91,8 +91,7 @@ async def put(
     """Store the subjects that a message has decided, each with its severity."""
     if severities:
         decided = json.dumps([[*subject, severity] for subject, severity in severities.items()])
-        moment = format_db_timestamp(sent_by)
-        await tx.run("decisions.put", decided=decided, seq=seq, kind=kind, message_id=message_id, sent_by=moment)
+        await tx.run("decisions.put", decided=decided, seq=seq, kind=kind, message_id=message_id, sent_by=sent_by)
 
 
 async def put_command(tx: Transaction, severities: Mapping[Subject, int], command: str, *, now: datetime) -> None:

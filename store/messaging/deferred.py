@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 
 from messages.envelope import Envelope
-from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_timestamp
 from store.fields import build_from_row, collect_parameters
 from store.operations import attempt_log
 
@@ -108,11 +108,11 @@ async def lease(
 ) -> list[Deferred]:
     """Reserve the messages that are due for this process. If it dies, they are free again at ``leased_until``."""
     # First postpone the ordered messages that are due, but still wait behind an earlier one.
-    await tx.run("deferred.postpone", now=format_db_timestamp(now), later=format_db_timestamp(now + CHECK_AGAIN))
+    await tx.run("deferred.postpone", now=now, later=now + CHECK_AGAIN)
     rows = await tx.rows(
         "deferred.lease",
-        now=format_db_timestamp(now),
-        leased_until=format_db_timestamp(leased_until),
+        now=now,
+        leased_until=leased_until,
         limit=limit,
         kinds=json.dumps(sorted(kinds.listed)),
         are_kinds_wanted=int(kinds.is_wanted),
@@ -136,9 +136,7 @@ async def lease(
 
 async def renew(tx: Transaction, waiting: Deferred, leased_until: datetime) -> None:
     """Extend the lease, unless another process has the message now, or this attempt is over."""
-    await tx.run(
-        "deferred.renew", seq=waiting.seq, attempts=waiting.attempts, leased_until=format_db_timestamp(leased_until)
-    )
+    await tx.run("deferred.renew", seq=waiting.seq, attempts=waiting.attempts, leased_until=leased_until)
 
 
 async def lock(tx: Transaction, waiting: Deferred) -> bool:
@@ -180,7 +178,7 @@ async def make_due(tx: Transaction, prerequisites: Collection[str], now: datetim
     """Make all messages due that wait for one of these prerequisites. Return whether there are any."""
     if not prerequisites:
         return False
-    return await tx.run("deferred.wake", things=json.dumps(sorted(prerequisites)), now=format_db_timestamp(now)) > 0
+    return await tx.run("deferred.wake", things=json.dumps(sorted(prerequisites)), now=now) > 0
 
 
 def read_envelope(row: Row) -> Envelope:

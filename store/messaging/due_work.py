@@ -21,12 +21,12 @@ async def load_kinds(
     first_at, second_at, third_at = (format_db_timestamp(now - delay) for delay in RETRY_DELAYS)
     rows = await tx.rows(
         "due_work.kinds",
-        now=format_db_timestamp(now),
+        now=now,
         first_at=first_at,
         second_at=second_at,
         third_at=third_at,
         machine=machine,
-        recently=format_db_timestamp(now - _TAKEOVER_TIME),
+        recently=now - _TAKEOVER_TIME,
         seen_note_no=seen_note_no,
         taken_to=taken_to,
         confirmed=confirmed_number,

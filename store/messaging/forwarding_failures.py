@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime
 
 from messages.message import normalize_address
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.fields import build_from_row
 from store.messaging.bounces import FailingAddress
 
@@ -15,12 +15,12 @@ async def record(tx: Transaction, address: str, now: datetime, *, forget_before:
     await tx.run(
         "forwarding_failures.record",
         address_key=normalize_address(address),
-        now=format_db_timestamp(now),
-        forget_before=format_db_timestamp(forget_before),
+        now=now,
+        forget_before=forget_before,
     )
 
 
 async def list_recent(tx: Transaction, since: datetime) -> list[FailingAddress]:
     """Return the addresses with such a bounce since a time."""
-    rows = await tx.rows("forwarding_failures.recent", since=format_db_timestamp(since))
+    rows = await tx.rows("forwarding_failures.recent", since=since)
     return [build_from_row(FailingAddress, row) for row in rows]

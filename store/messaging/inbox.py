@@ -14,7 +14,7 @@ from datetime import datetime
 from typing import Literal, NamedTuple
 
 from messages.envelope import Envelope, Key
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 
 # A "waiting" message is deferred. A "dead" one failed permanently, and a "discarded" one was then given up by an operator.
 State = Literal["done", "refused", "waiting", "dead", "discarded"]
@@ -54,7 +54,7 @@ async def claim_all(tx: Transaction, envelopes: Sequence[Envelope], now: datetim
         [envelope.sender, envelope.message_id, envelope.kind, envelope.digest(), envelope.size]
         for envelope in envelopes
     ]
-    rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=format_db_timestamp(now))
+    rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=now)
     claimed = Claimed({(row["sender"], row["message_id"]): row["seq"] for row in rows})
     claimed.anyone_waits = bool(rows and rows[0]["anyone_waits"])
     return claimed
@@ -74,7 +74,7 @@ async def select_new(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Env
 async def settle_all(tx: Transaction, outcomes: Sequence[InboxOutcome], now: datetime) -> None:
     """Store the outcomes of messages. A claimed row starts as done, so a message that is done needs this only for an answer."""
     if outcomes:
-        await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=format_db_timestamp(now))
+        await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=now)
 
 
 async def answer_all(tx: Transaction, answers: Mapping[int, str]) -> None:

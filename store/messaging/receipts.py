@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from store.contract import Row, Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_optional_timestamp, parse_timestamp
 
 _SHARED_ROUTES: Final = {"dispensation.records_submitted": "dispensation.record_submitted"}
 """Lists wait in the same queue as single records."""
@@ -66,7 +66,7 @@ async def store_header_time(tx: Transaction, seq: int, made_at: datetime | None,
     Its records then get the earlier time, but it may be our own clock that is wrong.
     """
     if made_at is not None and made_at > received_at:
-        await tx.run("receipts.keep_header", seq=seq, made_at=format_db_timestamp(made_at))
+        await tx.run("receipts.keep_header", seq=seq, made_at=made_at)
 
 
 async def store_recovery(tx: Transaction, seq: int, *, arrived_at: datetime, recovered_at: datetime) -> None:
@@ -74,6 +74,6 @@ async def store_recovery(tx: Transaction, seq: int, *, arrived_at: datetime, rec
     await tx.run(
         "receipts.recover",
         seq=seq,
-        arrived_at=format_db_timestamp(arrived_at),
-        taken_at=format_db_timestamp(recovered_at),
+        arrived_at=arrived_at,
+        taken_at=recovered_at,
     )

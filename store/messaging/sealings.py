@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.fields import run_with_attribute_parameters
 
 
@@ -30,4 +30,4 @@ async def get_or_create(tx: Transaction, sender: str, message_id: str, new: Seal
 
 async def delete_old(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete up to ``page`` sealings from before this time. Return how many."""
-    return await tx.run("sealings.forget", before=format_db_timestamp(before), limit=page)
+    return await tx.run("sealings.forget", before=before, limit=page)

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Any
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 
 
 @dataclass(frozen=True, slots=True)
@@ -32,12 +32,12 @@ async def find(tx: Transaction, name: str, recipient: str, *, dedup_key: str, no
         name=name,
         destination=recipient,
         key=f"{name}:{dedup_key}:%",
-        now=format_db_timestamp(now),
+        now=now,
     )
     return None if row is None else WaitingEmail(row["no"], row["facts"])
 
 
 async def update(tx: Transaction, email: WaitingEmail, variables: Mapping[str, object], *, due_at: datetime) -> bool:
     """Replace an email's variables and postpone it. Return False if another process has changed or taken it."""
-    values = {"facts": json.dumps(variables), "due_at": format_db_timestamp(due_at)}
-    return await tx.run("waiting_emails.update", no=email.no, old_facts=email.facts, **values) > 0
+    facts = json.dumps(variables)
+    return await tx.run("waiting_emails.update", no=email.no, old_facts=email.facts, facts=facts, due_at=due_at) > 0

@@ -6,7 +6,7 @@ import json
 from collections.abc import Collection
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 
 
 async def list_emailed(tx: Transaction) -> frozenset[str]:
@@ -16,7 +16,7 @@ async def list_emailed(tx: Transaction) -> frozenset[str]:
 
 async def begin(tx: Transaction, alert: str, now: datetime) -> bool:
     """Store that the alert with this name is being emailed. Return False if it already was."""
-    return await tx.run("alarms.begin", need=alert, since_at=format_db_timestamp(now)) == 1
+    return await tx.run("alarms.begin", need=alert, since_at=now) == 1
 
 
 async def end(tx: Transaction, alert: str) -> bool:

@@ -35,7 +35,7 @@ async def add(
         "attempt_log.add",
         sender=sender,
         message_id=message_id,
-        noted_at=format_db_timestamp(now),
+        noted_at=now,
         outcome=outcome,
         code=code,
         text=text,

@@ -451,7 +451,7 @@ async def record_operator_action(
         object=object_,
         operator=operator.name,
         why=reason,
-        acted_at=format_db_timestamp(now),
+        acted_at=now,
     )
     entry = AuditEntry(
         f"operator:{operator.name}", act, "done", on_behalf=operator.system_user, record=object_, changes=changes

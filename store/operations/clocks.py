@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 
 CLOCK_SKEW_MAX: Final = timedelta(minutes=5)
 """A stored time that is further ahead than this came from a wrong clock."""
@@ -31,9 +31,7 @@ async def database_time(tx: Transaction) -> datetime:
 
 async def last_future_run(tx: Transaction, today: date, now: datetime) -> date | None:
     """Return the last date after today for which a daily sweep has run."""
-    (row,) = await tx.rows(
-        "clocks.future_runs", today=today.isoformat(), believed_to=format_db_timestamp(now + CLOCK_SKEW_MAX)
-    )
+    (row,) = await tx.rows("clocks.future_runs", today=today, believed_to=now + CLOCK_SKEW_MAX)
     return date.fromisoformat(row["for_date"]) if row["for_date"] else None
 
 
@@ -45,21 +43,21 @@ async def find_last_run_date(tx: Transaction, sweeps: Collection[str]) -> date |
 
 async def find_confirmed_date(tx: Transaction, today: date) -> date | None:
     """Return the last date up to today that an operator has confirmed."""
-    [(confirmed_on,)] = await tx.rows("clocks.confirmed_date", today=today.isoformat())
+    [(confirmed_on,)] = await tx.rows("clocks.confirmed_date", today=today)
     return date.fromisoformat(confirmed_on) if confirmed_on else None
 
 
 async def confirm_date(tx: Transaction, today: date) -> None:
     """Store that an operator has checked today's date."""
-    await tx.run("clocks.confirm_date", today=today.isoformat())
+    await tx.run("clocks.confirm_date", today=today)
 
 
 async def delete_future_runs(tx: Transaction, today: date) -> int:
     """Let the daily sweeps run again on the dates after today. Return how many runs there were."""
     # These two statements reset the sweeps that were only begun, and the stored sections of the daily digest.
-    await tx.run("clocks.forget_steps", today=today.isoformat())
-    await tx.run("clocks.forget_sections", today=today.isoformat())
-    return await tx.run("clocks.forget_runs", today=today.isoformat())
+    await tx.run("clocks.forget_steps", today=today)
+    await tx.run("clocks.forget_sections", today=today)
+    return await tx.run("clocks.forget_runs", today=today)
 
 
 @dataclass(frozen=True, slots=True)
@@ -80,10 +78,10 @@ class StuckWork:
 async def find_stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> StuckWork:
     """Return some of the stuck work. ``lease`` is how long relays reserve a message."""
     due_limits = {
-        "believed_to": format_db_timestamp(now + CLOCK_SKEW_MAX),
-        "pause_to": format_db_timestamp(now + _PAUSE_MAX),
+        "believed_to": now + CLOCK_SKEW_MAX,
+        "pause_to": now + _PAUSE_MAX,
     }
-    lease_to = format_db_timestamp(now + lease + CLOCK_SKEW_MAX)
+    lease_to = now + lease + CLOCK_SKEW_MAX
     return StuckWork(
         due=[row["no"] for row in await tx.rows("clocks.outgoing_ahead", **due_limits)],
         leased=[row["no"] for row in await tx.rows("clocks.leases_ahead", lease_to=lease_to)],
@@ -93,10 +91,10 @@ async def find_stuck_work(tx: Transaction, now: datetime, lease: timedelta) -> S
 
 async def release(tx: Transaction, work: StuckWork, now: datetime, lease: timedelta) -> None:
     """Make the work due now. A lease begins again, because its holder may be alive."""
-    leased_until = format_db_timestamp(now + lease)
+    leased_until = now + lease
     for row_number in work.due:
-        await tx.run("clocks.hurry_outgoing", no=row_number, now=format_db_timestamp(now))
+        await tx.run("clocks.hurry_outgoing", no=row_number, now=now)
     for row_number in work.leased:
         await tx.run("clocks.shorten_lease", no=row_number, leased_until=leased_until)
     for seq in work.waiting:
-        await tx.run("clocks.hurry_waiting", seq=seq, now=format_db_timestamp(now), leased_until=leased_until)
+        await tx.run("clocks.hurry_waiting", seq=seq, now=now, leased_until=leased_until)

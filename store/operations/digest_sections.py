@@ -39,7 +39,7 @@ class StoredItem(NamedTuple):
 
 async def save(tx: Transaction, position: int, on: date, rows_json: str) -> None:
     """Replace the item at a position, unless it is from a later day."""
-    await tx.run("sweeps.keep_section", place=position, for_date=on.isoformat(), found=rows_json)
+    await tx.run("sweeps.keep_section", place=position, for_date=on, found=rows_json)
 
 
 async def load(tx: Transaction, position: int) -> StoredItem | None:

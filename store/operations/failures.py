@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.fields import build_from_row
 from store.operations.queue_samples import QueueSample
 
@@ -42,12 +42,12 @@ class Failure:
 
 async def record(tx: Transaction, component: str, error: str, now: datetime) -> None:
     """Store one more failure of a component."""
-    await tx.run("troubles.note", part=component, error=error, at=format_db_timestamp(now))
+    await tx.run("troubles.note", part=component, error=error, at=now)
 
 
 async def renew(tx: Transaction, component: str, now: datetime) -> None:
     """Store that a failure still counts, although its check could not run."""
-    await tx.run("troubles.renew", part=component, at=format_db_timestamp(now))
+    await tx.run("troubles.renew", part=component, at=now)
 
 
 async def count(tx: Transaction, component: str) -> int:
@@ -58,22 +58,22 @@ async def count(tx: Transaction, component: str) -> int:
 
 async def end(tx: Transaction, component: str, now: datetime) -> None:
     """Store that the component works again."""
-    await tx.run("troubles.finish", part=component, at=format_db_timestamp(now))
+    await tx.run("troubles.finish", part=component, at=now)
 
 
 async def list_current(tx: Transaction, *, after: datetime) -> Sequence[Failure]:
     """Return the components that are still failing and last failed after this time, the longest failing first."""
-    return [build_from_row(Failure, row) for row in await tx.rows("troubles.open", after=format_db_timestamp(after))]
+    return [build_from_row(Failure, row) for row in await tx.rows("troubles.open", after=after)]
 
 
 async def list_lasting(tx: Transaction, *, after: datetime, relay_delay: timedelta) -> Sequence[Failure]:
     """Do as ``list_current``, but include all exits of servers, and allow for the delay of relayed failures."""
     rows = await tx.rows(
         "troubles.lasting",
-        after=format_db_timestamp(after),
+        after=after,
         exits=f"{SERVER_ENDED}%",
         relayed=f"%{RELAYED_BY}%",
-        relayed_after=format_db_timestamp(after - relay_delay),
+        relayed_after=after - relay_delay,
     )
     return [build_from_row(Failure, row) for row in rows]
 

@@ -66,8 +66,8 @@ async def write_heartbeat(tx: Transaction, process: Process, counts: Counts) -> 
     await run_with_attribute_parameters(
         tx, "flow.beat", process, roles=" ".join(process.roles), queues=queues, stopped_at=stopped_at
     )
-    await tx.run("flow.forget", before=format_db_timestamp(now - RETENTION))
-    await tx.run("flow.forget_processes", before=format_db_timestamp(now - RETENTION))
+    await tx.run("flow.forget", before=now - RETENTION)
+    await tx.run("flow.forget_processes", before=now - RETENTION)
 
 
 async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Process]:
@@ -80,13 +80,13 @@ async def list_processes(tx: Transaction, *, since: datetime) -> Sequence[Proces
             queues={name: parse_timestamp(at) for name, at in json.loads(row["queues"]).items()},
             is_stopped=row["stopped_at"] == row["seen_at"],  # an older release may have written the row since
         )
-        for row in await tx.rows("flow.processes", since=format_db_timestamp(since))
+        for row in await tx.rows("flow.processes", since=since)
     ]
 
 
 async def list_slot_counts(tx: Transaction, *, since: datetime) -> Sequence[SlotCount]:
     """Return the message counts of each slot since this time, oldest first."""
-    rows = await tx.rows("flow.since", since=format_db_timestamp(since))
+    rows = await tx.rows("flow.since", since=since)
     return [SlotCount(parse_timestamp(slot), kind, outcome, number) for slot, kind, outcome, number in rows]
 
 

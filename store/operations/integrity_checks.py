@@ -51,4 +51,4 @@ def _parse_head(text: str) -> ChainHead:
 async def record(tx: Transaction, proof: IntegrityResult) -> None:
     """Store the result of an integrity check."""
     heads = format_heads(proof.heads)
-    await tx.run("proofs.record", ended_at=format_db_timestamp(proof.ended_at), faults=proof.faults, heads=heads)
+    await tx.run("proofs.record", ended_at=proof.ended_at, faults=proof.faults, heads=heads)

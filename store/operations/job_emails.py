@@ -39,7 +39,7 @@ async def list_queued(
     key_hashes = _collect_staged_key_hashes(entries)
     day_end = format_db_timestamp(since + timedelta(days=1))
     last_run_at = max((entry["acted_at"] for entry in entries), default=day_end)  # A late run may be on a later day.
-    rows = await tx.rows("job_emails.queued_between", since=format_db_timestamp(since), until=max(day_end, last_run_at))
+    rows = await tx.rows("job_emails.queued_between", since=since, until=max(day_end, last_run_at))
     return [
         build_from_row(JobEmail, row)
         for row in rows

@@ -38,9 +38,7 @@ async def pauses(tx: Transaction) -> Sequence[Pause]:
 
 async def pause(tx: Transaction, component: str, *, operator: Operator, reason: str, now: datetime) -> bool:
     """Pause a component, and record the operator's action. Return False if it is already paused."""
-    if not await tx.run(
-        "paused.pause", part=component, since_at=format_db_timestamp(now), paused_by=operator.name, why=reason
-    ):
+    if not await tx.run("paused.pause", part=component, since_at=now, paused_by=operator.name, why=reason):
         return False
     await record_operator_action(tx, "part paused", component, operator=operator, reason=reason, now=now)
     return True

@@ -48,15 +48,15 @@ async def record(tx: Transaction, queues: Collection[str], now: datetime) -> Non
         for queue, count, sampled_at, wait_seconds in samples
     ]
     await tx.insert_all("queue_history.add", sorted(rows))  # In the order of the key, two workers cannot deadlock.
-    await tx.run("queue_history.forget", before=format_db_timestamp(now - RETENTION))
+    await tx.run("queue_history.forget", before=now - RETENTION)
 
 
 async def list_peaks(tx: Transaction, *, since: datetime, queue: str | None = None) -> list[Peak]:
     """Return the slots of one queue, or of each, the oldest first."""
     if queue is None:
-        rows = await tx.rows("queue_history.of_all", since=format_db_timestamp(since))
+        rows = await tx.rows("queue_history.of_all", since=since)
     else:
-        rows = await tx.rows("queue_history.of_queue", queue=queue, since=format_db_timestamp(since))
+        rows = await tx.rows("queue_history.of_queue", queue=queue, since=since)
     return [
         Peak(parse_timestamp(slot), name, count, parse_timestamp(peaked_at), wait_seconds)
         for slot, name, count, peaked_at, wait_seconds in rows
@@ -65,5 +65,5 @@ async def list_peaks(tx: Transaction, *, since: datetime, queue: str | None = No
 
 async def list_throughput(tx: Transaction, kinds: Sequence[str], *, since: datetime) -> list[Throughput]:
     """Return the slots in which messages of these types had an outcome."""
-    rows = await tx.rows("queue_history.throughput", kinds=json.dumps(kinds), since=format_db_timestamp(since))
+    rows = await tx.rows("queue_history.throughput", kinds=json.dumps(kinds), since=since)
     return [Throughput(parse_timestamp(slot), int(finished), int(failed)) for slot, finished, failed in rows]

@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
-from store.contract import Row, Transaction, Value
+from store.contract import Parameter, Row, Transaction, Value, to_stored_value
 from store.operations.audit import ADDED, SIGNED, Change, keyed_hash, sign_row
 
 SIGNED_STATEMENTS: Final = frozenset({"releases.add", "views.add", "reviews.insert"})
@@ -32,21 +32,21 @@ class Recording:
     def writes(self, number: int) -> None:
         self.tx.writes = number
 
-    async def rows(self, statement: str, **values: Value) -> Sequence[Row]:
+    async def rows(self, statement: str, **values: Parameter) -> Sequence[Row]:
         """Implement ``Transaction.rows``."""
         writes_before = self.tx.writes
         result = await self.tx.rows(statement, **values)
         self._record_if_changed(writes_before, statement, values)
         return result
 
-    async def row(self, statement: str, **values: Value) -> Row | None:
+    async def row(self, statement: str, **values: Parameter) -> Row | None:
         """Implement ``Transaction.row``."""
         writes_before = self.tx.writes
         result = await self.tx.row(statement, **values)
         self._record_if_changed(writes_before, statement, values)
         return result
 
-    async def run(self, statement: str, **values: Value) -> int:
+    async def run(self, statement: str, **values: Parameter) -> int:
         """Implement ``Transaction.run``."""
         writes_before = self.tx.writes
         changed = await self.tx.run(statement, **values)
@@ -63,15 +63,16 @@ class Recording:
             self.changes.append((statement, fields))
         return inserted
 
-    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
+    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Parameter]) -> None:
         if self.tx.writes != writes_before:
-            self.changes.append((statement, {name: keyed_hash(value, self._key) for name, value in values.items()}))
+            hashes = {name: keyed_hash(to_stored_value(value), self._key) for name, value in values.items()}
+            self.changes.append((statement, hashes))
 
 
 class Counting(Recording):
     """Wraps a transaction, and records only the counts and signatures of bulk inserts. It is for many messages at once."""
 
-    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Value]) -> None:
+    def _record_if_changed(self, writes_before: int, statement: str, values: Mapping[str, Parameter]) -> None:
         """Record nothing, because the change belongs to no single message."""
 
 

@@ -70,12 +70,12 @@ async def delete_sent(tx: Transaction, before: datetime, *, page: int, now: date
 
 async def delete_refused(tx: Transaction, before: datetime, *, page: int) -> int:
     """Delete the next old messages that were refused. Return how many."""
-    return await tx.run("retention.forget_refused", before=format_db_timestamp(before), limit=page)
+    return await tx.run("retention.forget_refused", before=before, limit=page)
 
 
 async def erase_reports(tx: Transaction, before: datetime, *, page: int) -> int:
     """Erase the content of the next old stored reports. Return how many. Their time and SHA-256 stay."""
-    return await tx.run("retention.erase_reports", before=format_db_timestamp(before), nothing=b"", limit=page)
+    return await tx.run("retention.erase_reports", before=before, nothing=b"", limit=page)
 
 
 async def count_deleted(tx: Transaction) -> dict[str, int]:

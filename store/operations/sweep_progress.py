@@ -38,17 +38,17 @@ class Progress:
 
 async def begin(tx: Transaction, sweep: str, now: datetime) -> None:
     """Store the first progress of a run."""
-    await tx.run("sweep_progress.begin", sweep=sweep, now=format_db_timestamp(now), **_build_recent_period(now))
+    await tx.run("sweep_progress.begin", sweep=sweep, now=now, **_build_recent_period(now))
 
 
 async def renew(tx: Transaction, sweep: str, now: datetime) -> None:
     """Store that a run has made further progress."""
-    await tx.run("sweep_progress.renew", sweep=sweep, now=format_db_timestamp(now))
+    await tx.run("sweep_progress.renew", sweep=sweep, now=now)
 
 
 async def complete(tx: Transaction, sweep: str, now: datetime) -> None:
     """Store that a run has completed. This changes nothing unless the run, or an interrupted one before it, was long."""
-    await tx.run("sweep_progress.complete", sweep=sweep, now=format_db_timestamp(now))
+    await tx.run("sweep_progress.complete", sweep=sweep, now=now)
 
 
 async def excuse(tx: Transaction, sweep: str, now: datetime) -> None:

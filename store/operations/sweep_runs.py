@@ -33,7 +33,7 @@ async def find_previous_run_date(tx: Transaction, sweep: str, today: date) -> da
     """Return the last date before today for which a sweep ran, or None."""
     if _ASSUMES_NO_MISSED_DAYS.get():
         return today - timedelta(days=1)
-    row = await tx.row("sweeps.last_before", sweep=sweep, today=today.isoformat())
+    row = await tx.row("sweeps.last_before", sweep=sweep, today=today)
     return None if row is None else date.fromisoformat(row["for_date"])
 
 
@@ -46,7 +46,7 @@ async def days_since_last_run(tx: Transaction, sweep: str, today: date) -> Seque
 
 async def has_run(tx: Transaction, sweep: str, on: date) -> bool:
     """Return whether a sweep has run for a date."""
-    return await tx.row("sweeps.has_run", sweep=sweep, for_date=on.isoformat()) is not None
+    return await tx.row("sweeps.has_run", sweep=sweep, for_date=on) is not None
 
 
 async def claim(tx: Transaction, sweep: str, on: date, *, by: str, now: datetime) -> bool:
@@ -70,16 +70,16 @@ async def renew_lease(tx: Transaction, sweep: str, on: date, *, by: str, now: da
 
 async def add_step(tx: Transaction, sweep: str, on: date, notices: int) -> int:
     """Record a step of a run, and block other machines' steps until the commit. Return the notification count of all steps."""
-    (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on.isoformat(), notices=notices)
+    (row,) = await tx.rows("sweeps.add_step", sweep=sweep, for_date=on, notices=notices)
     return int(row["notices"])
 
 
 async def end_steps(tx: Transaction, sweep: str, on: date) -> None:
     """Record that no run for this or an earlier date is in progress anymore."""
-    await tx.run("sweeps.end_steps", sweep=sweep, for_date=on.isoformat())
+    await tx.run("sweeps.end_steps", sweep=sweep, for_date=on)
 
 
 async def list_interrupted_dates(tx: Transaction, sweep: str, today: date) -> Sequence[date]:
     """Return the earlier dates for which a sweep has written some steps but not the last, oldest first."""
-    rows = await tx.rows("sweeps.cut_off_before", sweep=sweep, today=today.isoformat())
+    rows = await tx.rows("sweeps.cut_off_before", sweep=sweep, today=today)
     return [date.fromisoformat(row["for_date"]) for row in rows]

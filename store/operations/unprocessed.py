@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp, parse_timestamp
+from store.contract import Transaction, parse_optional_timestamp, parse_timestamp
 from store.fields import build_from_row
 
 
@@ -68,12 +68,12 @@ async def find_by_message_id(tx: Transaction, message_id: str) -> list[Received]
 
 async def set_watermark(tx: Transaction, queue: str, read_to: datetime) -> None:
     """Move a queue's watermark to this time."""
-    await tx.run("backlog.mark", queue=queue, read_to=format_db_timestamp(read_to))
+    await tx.run("backlog.mark", queue=queue, read_to=read_to)
 
 
 async def flag_held(tx: Transaction, queue: str, now: datetime) -> None:
     """Store that messages are waiting in a paused queue. The next move of its watermark clears that."""
-    await tx.run("backlog.hold", queue=queue, read_to=format_db_timestamp(now))
+    await tx.run("backlog.hold", queue=queue, read_to=now)
 
 
 async def load_watermarks(tx: Transaction) -> dict[str, datetime]:

@@ -9,7 +9,7 @@ from datetime import datetime
 from typing import Literal
 
 from messages.patient import PatientAlertPosted
-from store.contract import Row, Transaction, format_db_timestamp
+from store.contract import Row, Transaction
 from store.fields import build_from_row, read_one, run_with_attribute_parameters
 from store.operations.audit import Change, Operator, record_operator_action
 from store.paging import SortColumn, paged
@@ -41,9 +41,7 @@ async def get(tx: Transaction, alert_id: str) -> PostedAlert | None:
 
 async def withdraw(tx: Transaction, alert_id: str, *, by: str, now: datetime) -> bool:
     """Withdraw an alert. The store keeps it. Return False if it is already withdrawn."""
-    return (
-        await tx.run("alerts.withdraw", alert_id=alert_id, withdrawn_at=format_db_timestamp(now), withdrawn_by=by) == 1
-    )
+    return await tx.run("alerts.withdraw", alert_id=alert_id, withdrawn_at=now, withdrawn_by=by) == 1
 
 
 async def load_page(tx: Transaction, *, state: str, before: int, limit: int) -> Sequence[Row]:
@@ -77,7 +75,7 @@ async def page_posted(
     tx: Transaction, *, from_at: datetime, to_at: datetime, page: int = 1000
 ) -> AsyncIterator[Sequence[PostedAlert]]:
     """Yield the alerts that were posted in a period and are not withdrawn, page by page."""
-    period = {"from_at": format_db_timestamp(from_at), "to_at": format_db_timestamp(to_at)}
+    period = {"from_at": from_at, "to_at": to_at}
     async for rows in paged(
         tx, "alerts.posted", page=page, after={"after": SortColumn("no", starts_after=0)}, **period
     ):

@@ -14,9 +14,7 @@ async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, t
     """Return how many unread alerts were found for these DEA numbers and NPIs on each day before today."""
     counts = []
     for number in numbers:
-        rows = await tx.rows(
-            "unread_alerts.count", prescriber=number, raised_from=raised_from.isoformat(), today=today.isoformat()
-        )
+        rows = await tx.rows("unread_alerts.count", prescriber=number, raised_from=raised_from, today=today)
         counts += [build_from_row(CrossingCount, row) for row in rows]
     return counts
 
@@ -24,6 +22,6 @@ async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, t
 async def has_viewed_any(tx: Transaction, numbers: Iterable[str], *, raised_from: date) -> bool:
     """Return whether the prescriber with these numbers has viewed the patient report of a recent alert."""
     for number in numbers:
-        if await tx.row("unread_alerts.any_viewed", prescriber=number, raised_from=raised_from.isoformat()):
+        if await tx.row("unread_alerts.any_viewed", prescriber=number, raised_from=raised_from):
             return True
     return False

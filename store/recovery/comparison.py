@@ -11,7 +11,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Transaction, parse_timestamp
 from store.recovery import journal
 
 _IDS_KEPT = 100_000
@@ -100,7 +100,7 @@ async def _forget_old_ids(tx: Transaction) -> None:
 
 async def record_loss(tx: Transaction, lost: LostCommit) -> None:
     """Store a lost commit, unless an earlier one is still waiting for its recovery."""
-    await tx.run("comparison.record_loss", no=lost.no, lost_at=format_db_timestamp(lost.committed_at))
+    await tx.run("comparison.record_loss", no=lost.no, lost_at=lost.committed_at)
 
 
 async def restart(tx: Transaction, next_offset: int | None) -> None:

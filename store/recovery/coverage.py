@@ -9,7 +9,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
+from store.contract import Transaction, parse_optional_timestamp
 from store.recovery import journal
 from store.recovery.journal import JournalHead
 
@@ -115,13 +115,13 @@ async def move_checkpoint(
         mark_offset=to.offset,
         note_no=to.note_no,
         format=format_,
-        now=format_db_timestamp(now),
+        now=now,
     )
 
 
 async def watch_without_journal(tx: Transaction, now: datetime) -> None:
     """Expect backups from now on at a site without a journal, unless they are expected already."""
-    await tx.run("coverage.watch_without_journal", now=format_db_timestamp(now))
+    await tx.run("coverage.watch_without_journal", now=now)
 
 
 async def clear_checkpoint(tx: Transaction) -> None:
@@ -141,7 +141,7 @@ async def record_backup(tx: Transaction, before: Coverage, made_at: datetime) ->
     """Store that a backup is complete. ``before`` is the state when it began."""
     await tx.run(
         "coverage.record_backup",
-        made_at=format_db_timestamp(made_at),
+        made_at=made_at,
         note_no=before.head.note_no,
         format=before.head.format,
         mark_offset=before.mark.offset if before.mark else None,

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp, parse_optional_timestamp
+from store.contract import Transaction, parse_optional_timestamp
 
 _NO_ID = ""
 
@@ -58,4 +58,4 @@ async def propose(tx: Transaction, store_id: str) -> str:
 
 async def begin(tx: Transaction, now: datetime) -> None:
     """Store that this new store takes over a virtual host."""
-    await tx.run("identity.begin", began_at=format_db_timestamp(now))
+    await tx.run("identity.begin", began_at=now)

@@ -17,8 +17,6 @@ from store.contract import (
     Row,
     Transaction,
     Value,
-    format_db_timestamp,
-    format_optional_timestamp,
     parse_optional_timestamp,
 )
 
@@ -84,8 +82,7 @@ def _read_head(row: Row) -> JournalHead:
 
 async def move_head(tx: Transaction, to: JournalHead) -> None:
     """Store which change record is the newest."""
-    noted_at = format_optional_timestamp(to.noted_at)
-    await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=noted_at, format=to.format)
+    await tx.run("journal.move_head", note_no=to.note_no, note_id=to.note_id, noted_at=to.noted_at, format=to.format)
 
 
 # Change records that await publishing
@@ -119,7 +116,7 @@ async def delete_records(tx: Transaction, confirmed: int) -> None:
 
 async def add_finding(tx: Transaction, finding: RecoveryFinding, now: datetime) -> None:
     """Store a finding for the operators."""
-    await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=format_db_timestamp(now))
+    await tx.run("journal.add_finding", code=finding.code, text=finding.text, found_at=now)
 
 
 async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
@@ -129,7 +126,7 @@ async def open_findings(tx: Transaction) -> list[RecoveryFinding]:
 
 async def acknowledge_findings(tx: Transaction, now: datetime) -> int:
     """Store that an operator has dealt with all findings. Return how many were open."""
-    return await tx.run("journal.check_findings", checked_at=format_db_timestamp(now))
+    return await tx.run("journal.check_findings", checked_at=now)
 
 
 async def last_finding_at(tx: Transaction) -> datetime | None:
@@ -144,7 +141,7 @@ async def record_idle_branch(tx: Transaction, ended_at: datetime) -> None:
     When two copies of the database both write change records, each makes a *branch*. It is idle if another branch has all of
     its messages and audit entries, and more. Nothing is lost then, so this finding is stored as already acknowledged.
     """
-    await tx.run("journal.add_idle_branch", ended_at=format_db_timestamp(ended_at))
+    await tx.run("journal.add_idle_branch", ended_at=ended_at)
 
 
 async def find_idle_branch_end(tx: Transaction) -> datetime | None:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from datetime import datetime
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 from store.recovery import journal
 from store.recovery.journal import RecoveryFinding
 
@@ -29,4 +29,4 @@ async def is_recovery_due(tx: Transaction) -> bool:
 
 async def record_recovery(tx: Transaction, now: datetime) -> None:
     """Store that the journal's messages have been processed."""
-    await tx.run("journal.close_unrouted", checked_at=format_db_timestamp(now))
+    await tx.run("journal.close_unrouted", checked_at=now)

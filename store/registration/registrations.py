@@ -11,7 +11,7 @@ from typing import Literal
 from messages.message import normalize_address
 from messages.registration import Applicant, RegistrationSubmitted
 from messages.values.sentences import format_full_name
-from store.contract import Row, Transaction, format_db_timestamp, parse_timestamp
+from store.contract import Row, Transaction, parse_timestamp
 from store.fields import build_from_row, collect_parameters, run_with_attribute_parameters
 from store.paging import PageKey, SortColumn, paged
 
@@ -178,7 +178,7 @@ async def waiting_on_applicants(tx: Transaction, *, before: datetime, page: int 
         "registrations.waiting_on_applicants",
         page=page,
         after=_LONGEST_WAITING_FIRST,
-        before=format_db_timestamp(before),
+        before=before,
     ):
         yield [row["registration_id"] for row in rows]
 
@@ -219,7 +219,7 @@ async def add_question(tx: Transaction, registration_id: str, question: str, *, 
         registration_id=registration_id,
         asked_by=by,
         question=question,
-        asked_at=format_db_timestamp(now),
+        asked_at=now,
     )
 
 
@@ -230,9 +230,7 @@ async def has_open_question(tx: Transaction, registration_id: str) -> bool:
 
 async def answer_questions(tx: Transaction, registration_id: str, text: str | None, *, now: datetime) -> None:
     """Store the applicant's answer to all open questions."""
-    await tx.run(
-        "registrations.answer", registration_id=registration_id, answer=text, answered_at=format_db_timestamp(now)
-    )
+    await tx.run("registrations.answer", registration_id=registration_id, answer=text, answered_at=now)
 
 
 async def questions(tx: Transaction, registration_id: str) -> Sequence[Row]:

@@ -46,7 +46,7 @@ async def count_due_reviews(
     A review stops being overdue once the last supply has ended and the latest fill is 14 days old.
     """
     reminded = json.dumps([day.isoformat() for day in triggering_due_dates])
-    rows = await tx.rows("treatments.due", today=today.isoformat(), to_on=due_by.isoformat(), reminded=reminded)
+    rows = await tx.rows("treatments.due", today=today, to_on=due_by, reminded=reminded)
     return {
         prescriber: ReviewCounts(
             due=total - overdue,
@@ -65,8 +65,8 @@ async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, 
     rows = await tx.rows(
         "lists.reviews_due",
         owner=prescriber,
-        today=today.isoformat(),
-        due_to=to_on.isoformat(),
+        today=today,
+        due_to=to_on,
         after="",
         only="",
         state="",

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import date, datetime
 
-from store.contract import Transaction, format_db_timestamp
+from store.contract import Transaction
 
 
 async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, today: date, due_to: date) -> bool:
@@ -12,8 +12,8 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
     row = await tx.row(
         "lists.reviews_due",
         owner=prescriber,
-        today=today.isoformat(),
-        due_to=due_to.isoformat(),
+        today=today,
+        due_to=due_to,
         after="",
         only=patient_id,
         state="open",
@@ -24,7 +24,7 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
 
 async def list_alerted_prescribers(tx: Transaction, patient_id: str, *, since: date) -> set[str]:
     """Return the prescriber numbers for which a clinical alert about this patient was raised or continued since a day."""
-    rows = await tx.rows("work_lists.alerted", patient_id=patient_id, since=since.isoformat())
+    rows = await tx.rows("work_lists.alerted", patient_id=patient_id, since=since)
     return {row["prescriber"] for row in rows}
 
 
@@ -35,12 +35,10 @@ async def list_prescribers_with_unviewed_alerts(tx: Transaction, patient_id: str
 
 async def mark_alerts_viewed(tx: Transaction, patient_id: str, prescriber: str, *, today: date) -> None:
     """Store that the prescriber has seen the report behind each of the patient's clinical alerts."""
-    await tx.run("work_lists.view_alerts", patient_id=patient_id, prescriber=prescriber, today=today.isoformat())
+    await tx.run("work_lists.view_alerts", patient_id=patient_id, prescriber=prescriber, today=today)
 
 
 async def had_required_report(tx: Transaction, patient_id: str, account_id: str, *, since: datetime) -> bool:
     """Return whether this prescriber, or a delegate, has opened the patient's report as required work since a time."""
-    row = await tx.row(
-        "work_lists.was_required", patient_id=patient_id, account_id=account_id, since=format_db_timestamp(since)
-    )
+    row = await tx.row("work_lists.was_required", patient_id=patient_id, account_id=account_id, since=since)
     return row is not None

@@ -79,7 +79,7 @@ class SlotRun:
             sweep=self._sweep.name,
             slot=self.slot,
             unbelievable=self._latest_plausible_run,
-            ran_at=format_db_timestamp(self._context.clock()),
+            ran_at=self._context.clock(),
             ran_by=self._context.machine,
         )
         return changed_rows > 0

@@ -82,7 +82,7 @@ class RunContext:
 
     async def finish_day(self, tx: Transaction, sweep: Sweep | CleanupSweep, on: date, count: int) -> None:
         """Store the result of a claimed run: its number of notifications or deleted rows."""
-        await tx.run("sweeps.finish", sweep=sweep.name, for_date=on.isoformat(), notices=count)
+        await tx.run("sweeps.finish", sweep=sweep.name, for_date=on, notices=count)
         await self.record_success(tx, sweep)
 
     async def record_success(self, tx: Transaction, sweep: AnySweep) -> None:
