@@ -7,7 +7,7 @@ from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace
 from datetime import datetime, tzinfo
 from functools import cached_property
-from itertools import groupby
+from itertools import chain, groupby, islice
 from operator import attrgetter
 from typing import IO, Any, Final
 
@@ -16,8 +16,8 @@ from frontends.data_import.batches import (
     LIMITS,
     SourceRow,
 )
-from frontends.data_import.transaction_times import find_transaction_time
 from messages.asap.stream import RawRecord, is_asap, split_records
+from messages.asap.values import Header
 from messages.errors import Malformed
 from messages.files.archives import Member, is_workbook, open_members
 from messages.fill_columns import COLUMNS, convert_record_to_row
@@ -25,6 +25,11 @@ from workers.factory import now
 
 _ASAP_ARCHIVE_LIMITS: Final = replace(LIMITS, members_max=10_000)
 """An archive may have the daily files of many years."""
+
+_RECORDS_CHECKED: Final = 5000
+"""These records are held in memory. The number covers the daily file of a large pharmacy."""
+_DSP_POSITION: Final = 2
+_DATE_FILLED_POSITION: Final = 5
 
 
 @contextmanager
@@ -103,3 +108,27 @@ def _read_records(member: Member) -> Iterator[RawRecord]:
         yield from split_records(member.stream)
     except Malformed as error:
         raise Malformed(f"{member.name}: {error.text}" if member.name else error.text) from None
+
+
+def find_transaction_time(
+    header: Header, records: Iterator[RawRecord], zone: tzinfo
+) -> tuple[datetime | None, Iterator[RawRecord]]:
+    """Return when a transaction was created, and an iterator that replaces ``records``.
+
+    An archived file has no time of receipt to show whether TH05 is the local date or the date in UTC. Its records can show
+    it: a file that reports a fill of the date in TH05 cannot have been created on the evening before.
+    """
+    times = header.possible_times(zone)
+    if len(times) <= 1:
+        return header.made_at(zone), records
+    first_records = list(islice(records, _RECORDS_CHECKED))
+    has_fill_of_header_date = any(_read_date_filled(record) == header.created_on for record in first_records)
+    made_at = max(times) if has_fill_of_header_date else header.made_at(zone)
+    return made_at, chain(first_records, records)
+
+
+def _read_date_filled(record: RawRecord) -> str:
+    """Return DSP05 as it is written, or an empty string if the segment is too short."""
+    segments = record.text.split(record.transaction.terminator)
+    fields = segments[_DSP_POSITION].split(record.transaction.separator)
+    return fields[_DATE_FILLED_POSITION].strip() if len(fields) > _DATE_FILLED_POSITION else ""

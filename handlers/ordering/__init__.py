@@ -31,6 +31,6 @@ Read the modules in this order:
 2. ``ordering.py`` compares, applies and stores decisions. ``workers.consumer.outcome_writer`` calls it.
 3. ``office.py`` has simple declarations. ``accounts.py``, ``registrations.py``, ``dispensers.py`` and ``patients.py`` have the
    others, and ``exempt.py`` lists the message types that need none.
-4. ``batches.py`` removes the superseded rows of an import, and ``former_addresses.py`` follows changed email addresses.
+4. ``former_addresses.py`` follows changed email addresses.
 5. ``discarded_withdrawals.py`` and ``discard_emails.py`` tell people about a message that will never run.
 """

@@ -18,6 +18,6 @@ Read the main modules in this order:
    discarded messages.
 2. ``message_filters.py`` and ``suppressed_addresses.py`` find messages and addresses.
 3. ``key_uses.py`` finds which keys are needed, and ``key_check.py`` checks those of a running process.
-   ``audit_key.py`` checks the key of the audit trail, and ``key_verification.py`` decrypts all stored data.
+   ``key_verification.py`` decrypts all stored data.
 4. ``places.py`` says what is waiting, and ``write_probe.py`` why the database accepts no writes.
 """

@@ -2,9 +2,11 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterator, Callable, Sequence
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
+from typing import Final, TypeVar
 
 from handlers.context import Context, ProgramSettings
 from handlers.operations.alert_keys import name_job_component
@@ -16,8 +18,11 @@ from store.messaging import decisions, outbox
 from store.operations import audit, failures, sweep_progress, sweep_runs
 from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
-from workers.scheduler.progress import ProgressStore
 from workers.scheduler.steps import Step
+
+_T = TypeVar("_T")
+_REPORT_EVERY: Final = timedelta(seconds=30)
+"""Most runs end sooner, and so write nothing."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -95,3 +100,43 @@ class RunContext:
 def affects_all_sweeps(error: Exception) -> bool:
     """Return whether the other sweeps would meet this error, too. A slow statement or a missing role belongs to its sweep."""
     return isinstance(error, Transient | StoreUnusable) and not isinstance(error, StoreTooSlow)
+
+
+class ProgressStore:
+    """The store of one run. Each transaction counts as progress. It has no timer, so a stuck run reports nothing."""
+
+    def __init__(self, store: Store, sweep: str, clock: Callable[[], datetime]) -> None:
+        self._store = store
+        self._sweep = sweep
+        self._clock = clock
+        self._reported_at = clock()
+        self._has_begun = False
+
+    async def write(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+        """Implement ``Store.write``."""
+        await self._report_if_due()
+        return await self._store.write(unit)
+
+    async def read(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+        """Implement ``Store.read``."""
+        await self._report_if_due()
+        return await self._store.read(unit)
+
+    async def migrate(self) -> Sequence[str]:
+        """Implement ``Store.migrate``."""
+        return await self._store.migrate()
+
+    async def close(self) -> None:
+        """Implement ``Store.close``."""
+        await self._store.close()
+
+    async def _report_if_due(self) -> None:
+        """Report before a transaction and not after it, so that no report follows the one that completes the run."""
+        now = self._clock()
+        if abs(now - self._reported_at) < _REPORT_EVERY:
+            return
+        self._reported_at = now
+        report = sweep_progress.renew if self._has_begun else sweep_progress.begin
+        with suppress(Transient):  # A locked database must not cost the job what it has computed so far.
+            await self._store.write(lambda tx: report(tx, self._sweep, now))
+            self._has_begun = True

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, load_site_settings, require_broker_url
-from frontends.cli.installers._view_check import examine_views
 from frontends.cli.output import print_json, print_line, print_wrapped
 from frontends.command_support.terminal import print_stderr
 from messages.errors import PmpError
+from store.contract import is_postgres
 from workers.broker.findings import Finding, finding, remedy, worst_first
+from workers.factory import open_store
 from workers.operator_tools.site_checks import examine_broker, examine_configuration
 from workers.settings import Settings
 from workers.settings.overrides import list_overridden_settings
@@ -62,3 +63,17 @@ def _print_findings(findings: Sequence[Finding]) -> None:
         print_wrapped(advice)
     passed = len(findings) - len(problems)
     print_line(f"{passed} checks passed, {len(problems)} failed." if problems else f"All {passed} checks passed.")
+
+
+async def examine_views(settings: Settings) -> list[Finding]:
+    """Return a finding for each hidden view."""
+    if not is_postgres(settings.store.get_secret_value()):
+        return []
+    from store.engines.postgres import PostgresStore  # noqa: PLC0415 - a site on SQLite never loads the driver
+
+    try:
+        async with open_store(settings) as store:
+            assert isinstance(store, PostgresStore)
+            return [finding(f"{view}.hidden", view) for view in sorted(await store.find_hidden_views())]
+    except (PmpError, OSError):  # The other checks of the database report this.
+        return []

@@ -9,7 +9,7 @@ from urllib.parse import urlsplit
 import asyncpg
 import pytest
 
-from frontends.cli.installers._view_check import examine_views
+from frontends.cli.installers.doctor import examine_views
 from messages.errors import StoreAway
 from store.engines import frozen_sessions
 from store.engines.postgres import open_postgres
