@@ -143,14 +143,14 @@ async def test_a_status_for_either_account_of_one_person_concerns_both(bench, re
 
 
 @pytest.mark.parametrize("occasion", ["job", "renewal", "administrator"])
-async def test_a_suspension_ends_when_the_role_no_longer_needs_the_credential(bench, set_roles, dedup_key):
+async def test_a_suspension_ends_when_the_role_no_longer_needs_the_credential(bench, set_roles, occasion):
     await bench.send(csp("12345", status="lapsed"))
     assert (await bench.send(REINSTATE)).code == "credential_lapsed"
     set_roles('[profile.prescriber]\ncredentials = ["dea", "license"]')
-    if dedup_key == "job":
+    if occasion == "job":
         await bench.sweep(day(1), "credential_expiry")
     else:
-        await bench.send(csp("12345") if dedup_key == "renewal" else REINSTATE)
+        await bench.send(csp("12345") if occasion == "renewal" else REINSTATE)
     assert ((await account(bench)).state, bench.sent) == ("active", [("account.reinstated", ROBIN)])
 
 
