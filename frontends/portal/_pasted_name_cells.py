@@ -46,7 +46,10 @@ _OTHER_WORDS: Final = frozenset(
     monday tuesday wednesday thursday friday saturday sunday mon tue tues wed thurs fri
     """.split()
 )
-"""Words that show a text to be a provider, a title, a type of visit or a remark."""
+"""Words that show a text to be a provider, a title, a type of visit or a remark.
+
+A real name can have one, as "Md Rahman" does. The page lists that row as skipped, so that the user can enter the name.
+"""
 _TITLES: Final = frozenset({"mr", "mrs", "ms", "mx", "miss", "rev", "prof"})
 _SUFFIXES: Final = frozenset({"jr", "sr", "ii", "iii", "iv", "2nd", "3rd", "4th", "esq", "phd"})
 _PARTICLES: Final = frozenset("da de del della den der di dos du la las le los mc san st van von".split())

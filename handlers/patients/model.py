@@ -26,7 +26,7 @@ Her twin Lucia has a different first name, which weighs -6 in both columns. That
 
 The model never merges patients. Records under different keys remain two patients until an administrator merges them, or
 ``automatic_merges.py`` does. An administrator's decision overrides the model. Until then, a likely match only adds a caution to a
-report, and lets clinical alerts add up the two patients' fills (``alert_groups.py``). ``docs/matching.md`` has the error rates.
+report, and lets clinical alerts add up the two patients' fills (``alert_groups.py``). ``docs/evaluation.md`` has the error rates.
 """
 
 from __future__ import annotations

@@ -16,7 +16,7 @@ from tests.promises.diary import DAY, Diary, Record, Search
 AFTER_A_VOID = ("viewed alerts",)
 """indicators.md: A correction withdraws an alert, so the next one is new."""
 AFTER_AN_UNDO = {"merge_same_patients": False}
-"""patient-merging.md, "Automatic merges": The system never merges a patient whom an administrator has separated."""
+"""matching.md, "Automatic merges": The system never merges a patient whom an administrator has separated."""
 
 
 def is_search_unrecognized(diary: Diary, search: Search, record: Record) -> bool:
@@ -72,12 +72,12 @@ def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> boo
 
 
 def may_have_lost_its_past(records: Iterable[Record]) -> bool:
-    """patient-merging.md, "When a pharmacy corrects a patient": Reviews and searches may stay with the former spelling."""
+    """matching.md, "When a pharmacy corrects a patient": Reviews and searches may stay with the former spelling."""
     return any(record.is_corrected for record in records)
 
 
 def may_have_left_its_review(diary: Diary, shown: Record, corrected: Record) -> bool:
-    """matching.md, "Corrected patients": A review follows a change of one detail, if the former spelling has no record left."""
+    """matching.md, "When a pharmacy corrects a patient": A review follows one changed detail, if the old spelling is unused."""
     details = zip((*shown.name, shown.sex), (*corrected.name, corrected.sex), strict=True)
     changes = sum(before != after for before, after in details)
     is_still_used = any((one.name, one.sex) == (shown.name, shown.sex) for one in diary.active_records)

@@ -1,4 +1,4 @@
-"""Two strangers are merged. The remedies are in docs/operations/patient-merging.md."""
+"""Two strangers are merged. The remedies are in docs/matching.md."""
 
 from __future__ import annotations
 

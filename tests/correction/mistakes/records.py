@@ -101,7 +101,7 @@ async def _deny_being_a_program(site: InProcessSite, wrong: Record) -> None:
 
 
 async def _close_mix_up(site: InProcessSite, wrong: Record) -> None:
-    """See "Separate two people in one report" in docs/operations/patient-merging.md."""
+    """See "Separate two people in one report" in docs/matching.md."""
     for proposal in (await site.ask(PatientProposalsListed, administrator=CHIEF))["proposals"]:
         if proposal["kind"] == "tell_apart" and proposal["persons"][0]["last_name"] == wrong["PAT07"]:
             await site.send(

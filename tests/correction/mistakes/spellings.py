@@ -1,4 +1,4 @@
-"""A pharmacy misspells a patient, or parts two spellings that the system has merged. See docs/operations/patient-merging.md.
+"""A pharmacy misspells a patient, or parts two spellings that the system has merged. See docs/matching.md.
 
 Each patient has an alert that the prescriber has viewed. The mistakes change none of the fills, so it must still be viewed.
 """
