@@ -1,0 +1,186 @@
+"""Repeat on PostgreSQL only enough of the rule tests to execute all of their SQL statements, and one eighth of the others.
+
+Both engines run the same named statements. With ``--statements FILE``, a run records which of them each rule test executes on
+SQLite. A later run with ``--postgres-eighth`` chooses from that record, and fails if its choice has missed a statement.
+A test without a record always runs, so no list has to be kept up to date.
+"""
+
+import heapq
+import json
+import re
+from collections import Counter
+from functools import wraps
+from hashlib import sha256
+from pathlib import Path
+
+import pytest
+
+from store.engines.postgres import PostgresTransaction
+from store.engines.sqlite import SqliteTransaction
+from tests.helpers.inline_sqlite import INLINE_FOLDERS
+
+_STORE_OR_UPGRADE = re.compile(r"^tests/conformance/test_|/test_store_|upgrad|migrat")
+_BUILT_SQL = "SQL that is built at run time"
+_SETUP_COST = 100  # To prepare a test costs about as much as this many statements.
+_MISSED = """\
+{statement} must run on PostgreSQL in every run, but none of the tests that always run executed it.
+    See {test}
+    If you have changed a test or a statement since `make test` and `make test-long` last ran, run `.ci/run`.
+    If this statement runs on only one of the databases, move that test to a file named test_store_*.py."""
+
+
+def pytest_addoption(parser):
+    parser.addoption("--statements", type=Path, metavar="FILE", help="record each rule test's SQL statements here")
+    parser.addoption(
+        "--postgres-eighth",
+        choices=[*"12345678", "all"],
+        help="repeat on PostgreSQL the rule tests that cover the recorded statements, and this eighth of the others",
+    )
+
+
+def pytest_configure(config):
+    if file := config.getoption("statements"):
+        config.pluginmanager.register(_RepeatedRules(config, file))
+    elif config.getoption("postgres_eighth"):
+        raise pytest.UsageError("--postgres-eighth needs --statements.")
+
+
+class _RepeatedRules:
+    """A *use* is a statement's name, followed by what happened, such as ``tickets.one: no row``."""
+
+    def __init__(self, config, file):
+        self._file, self._eighth = file, config.getoption("postgres_eighth")
+        self._uses = Counter()  # of the running test
+        self._rotating = set()  # the tests that run only in their eighth
+        # Each process of pytest-xdist sends these to the first one. The last two have a test for each statement's name.
+        self._results = {"recorded": {}, "counts": {}, "required": {}, "executed": {}}
+        patches = pytest.MonkeyPatch()
+        config.add_cleanup(patches.undo)
+        for engine in (SqliteTransaction, PostgresTransaction):
+            for name in ("rows", "run", "insert_all", "execute"):
+                patches.setattr(engine, name, self._watched(getattr(engine, name)))
+
+    def _watched(self, method):
+        @wraps(method)
+        async def watched(tx, statement, /, *arguments, **values):
+            result = await method(tx, statement, *arguments, **values)
+            self._uses[_describe_use(method.__name__, statement, result)] += 1
+            return result
+
+        return watched
+
+    def _read_record(self):
+        return json.loads(self._file.read_text()) if self._file.exists() else {}
+
+    @pytest.hookimpl(trylast=True)  # after -m has deselected tests
+    def pytest_collection_modifyitems(self, config, items):
+        if self._eighth is None:
+            return
+        record = self._read_record()
+        twins = {item.nodeid: record.get(_name_sqlite_twin(item)) for item in items if _is_repeated_rule(item)}
+        uses_by_test = {test: uses for test, uses in twins.items() if uses and _BUILT_SQL not in uses}
+        covering = _choose_covering(uses_by_test)
+        self._rotating = uses_by_test.keys() - covering
+        left_out = {test for test in self._rotating if self._eighth not in ("all", _find_eighth(test))}
+        config.hook.pytest_deselected(items=[item for item in items if item.nodeid in left_out])
+        items[:] = [item for item in items if item.nodeid not in left_out]
+        self._results["required"] = {_name_statement(use): test for test in covering for use in uses_by_test[test]}
+        self._results["counts"] = {
+            "cover the statements": len(covering),
+            "have no usable record": len(twins) - len(uses_by_test),
+            "take their turn": len(self._rotating) - len(left_out),
+            "are left out": len(left_out),
+        }
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_runtest_protocol(self, item):
+        self._uses = Counter()
+        result = yield
+        if _is_rule(item, "sqlite"):
+            self._results["recorded"][item.nodeid] = dict(self._uses)
+        elif self._eighth and item.get_closest_marker("postgres_only"):
+            # A rotating test may execute a statement that only PostgreSQL needs, which the record cannot show.
+            group = "required" if item.nodeid in self._rotating else "executed"
+            self._results[group] |= dict.fromkeys(map(_name_statement, self._uses), item.nodeid)
+        return result
+
+    @pytest.hookimpl(optionalhook=True)
+    def pytest_testnodedown(self, node):
+        for group, results in getattr(node, "workeroutput", {}).get("statements", {}).items():
+            self._results[group] |= results
+
+    def pytest_sessionfinish(self, session):
+        if hasattr(session.config, "workeroutput"):
+            session.config.workeroutput["statements"] = self._results
+            return
+        if recorded := self._results["recorded"]:
+            self._file.parent.mkdir(parents=True, exist_ok=True)
+            self._file.write_text(json.dumps(self._read_record() | recorded))
+        if session.exitstatus != pytest.ExitCode.OK or session.config.getoption("collectonly"):
+            self._results["required"].clear()  # A test that failed or never ran explains a missed statement.
+        if self._list_missed():
+            session.exitstatus = pytest.ExitCode.TESTS_FAILED
+
+    def _list_missed(self):
+        required, executed = self._results["required"], self._results["executed"]
+        return [_MISSED.format(statement=name, test=required[name]) for name in sorted(required.keys() - executed)]
+
+    def pytest_terminal_summary(self, terminalreporter):
+        if counts := self._results["counts"]:
+            terminalreporter.section("rule tests on PostgreSQL")
+            terminalreporter.line(", ".join(f"{count} {group}" for group, count in counts.items()) + ".")
+        for missed in self._list_missed():
+            terminalreporter.line(f"FAILED: {missed}", red=True)
+
+
+def _describe_use(method, statement, result):
+    """Tell apart no row, one and several. A query that finds nothing proves little, and several rows take other SQL to insert."""
+    if method == "execute":
+        return _BUILT_SQL
+    count = len(result) if method == "rows" else result
+    return f"{statement}: {('no row', 'one row', 'several rows')[min(count, 2)]}"
+
+
+def _name_statement(use):
+    return use.partition(":")[0]
+
+
+def _is_rule(item, engine):
+    return (
+        item.nodeid.startswith(INLINE_FOLDERS) and hasattr(item, "callspec") and engine in item.callspec.params.values()
+    )
+
+
+def _is_repeated_rule(item):
+    """Tests of the store, of races and of upgrades are about the database itself, so they are more than a repetition."""
+    is_about_database = _STORE_OR_UPGRADE.search(item.nodeid) or item.get_closest_marker("concurrent")
+    return _is_rule(item, "postgres") and item.get_closest_marker("postgres_only") and not is_about_database
+
+
+def _name_sqlite_twin(item):
+    case = item.callspec.id
+    return f"{item.nodeid.removesuffix(f'[{case}]')}[{case.replace('postgres', 'sqlite')}]"
+
+
+def _choose_covering(uses_by_test):
+    """Return tests that together have all uses. Each next one adds the most uses for its cost."""
+    missing = set().union(*uses_by_test.values())
+
+    def rank(test):
+        uses = uses_by_test[test]
+        return -len(missing.intersection(uses)) / (_SETUP_COST + sum(uses.values())), test
+
+    covering, ranks = set(), sorted(map(rank, uses_by_test))
+    while missing:
+        earlier_rank = heapq.heappop(ranks)
+        _, test = earlier_rank
+        if rank(test) == earlier_rank:  # Ranks only get worse, so no other test can be better.
+            covering.add(test)
+            missing.difference_update(uses_by_test[test])
+        else:
+            heapq.heappush(ranks, rank(test))
+    return covering
+
+
+def _find_eighth(test):
+    return str(sha256(test.encode()).digest()[0] % 8 + 1)

@@ -1,0 +1,176 @@
+"""A run that repeats only some rule tests on PostgreSQL still executes all of their statements there, or it fails."""
+
+import os
+import subprocess
+import sys
+from pathlib import Path
+from xml.etree import ElementTree
+
+import pytest
+
+pytestmark = pytest.mark.long
+
+ROOT = Path(__file__).parents[2]
+RULES = "conformance/rules/test_rules"
+# The transactions are the real ones. Their connection finds as many rows as the test asks for.
+FIXTURES = """
+import asyncio, pytest
+from unittest.mock import AsyncMock, Mock
+from store.engines.postgres import PostgresTransaction
+from store.engines.sqlite import SqliteTransaction
+
+@pytest.fixture(params=["sqlite", "postgres"])
+def engine(request):
+    return request.param
+
+@pytest.fixture
+def tx(engine):
+    return SqliteTransaction(Mock()) if engine == "sqlite" else PostgresTransaction(AsyncMock())
+
+@pytest.fixture
+def count(tx):
+    def run(table, rows=1):
+        tx._connection.fetch.return_value = tx._connection.execute.return_value.fetchall.return_value = [()] * rows
+        asyncio.run(tx.rows(f"count.{table}"))
+    return run
+"""
+COMMON = """
+@pytest.mark.parametrize("case", range(24))
+def test_common(count, case):
+    count("accounts")
+"""
+SPECIAL = """
+def test_covers_two(count):
+    count("accounts"), count("tickets")
+
+def test_covers_two_slowly(count):
+    for _ in range(1000): count("accounts"), count("tickets")
+
+def test_finds_nothing(count):
+    count("tickets", rows=0)
+
+def test_builds_sql(tx, count):
+    count("accounts"), asyncio.run(tx.execute("SELECT 1"))
+
+def test_works_in_another_process(engine): ...
+
+def test_an_upgrade(count):
+    count("accounts")
+
+@pytest.mark.concurrent
+def test_race(count):
+    count("accounts")
+
+@pytest.mark.parametrize("engine", ["postgres"], indirect=True)
+def test_one_engine(count):
+    count("accounts")
+"""
+ONE_ENGINE = """
+def test_uneven(count, engine):
+    for _ in range(50): count("accounts")
+    if engine == "{engine}": count("tickets")
+"""
+
+
+class Suite:
+    def __init__(self, folder):
+        self._folder = folder
+        (folder / "conftest.py").write_text(FIXTURES)
+
+    def write(self, name, source):
+        file = self._folder / "tests" / f"{name}.py"
+        file.parent.mkdir(parents=True, exist_ok=True)
+        file.write_text(f"import asyncio, pytest\n{source}")
+
+    def record(self, *options):
+        assert self._run("-m", "not postgres_only", *options) == 0, self.output
+
+    def repeat(self, eighth, *options, exit_code=0):
+        """Return the names of the tests that ran on PostgreSQL."""
+        assert self._run("-m", "postgres_only", f"--postgres-eighth={eighth}", *options) == exit_code, self.output
+        return {case.get("name") for case in ElementTree.parse(self._folder / "results.xml").iter("testcase")}
+
+    def _run(self, *options):
+        plugins = "-p tests.helpers.serverless -p tests.helpers.repeated_rules -p xdist --disable-plugin-autoload"
+        command = [
+            sys.executable,
+            "-m",
+            "pytest",
+            *plugins.split(),
+            "--statements=record.json",
+            "--junit-xml=results.xml",
+        ]
+        variables = os.environ | {"PYTHONPATH": str(ROOT)}
+        result = subprocess.run(
+            [*command, *options], cwd=self._folder, env=variables, text=True, capture_output=True, check=False
+        )
+        self.output = result.stdout + result.stderr
+        return result.returncode
+
+
+@pytest.fixture
+def suite(tmp_path):
+    return Suite(tmp_path)
+
+
+def name_cases(*names):
+    return {f"test_{name}[postgres]" for name in names}
+
+
+def test_each_rule_runs_either_always_or_in_exactly_one_eighth(suite):
+    suite.write(RULES, COMMON + SPECIAL)
+    elsewhere = {
+        "plan": "conformance/test_plans",
+        "row": "conformance/rules/test_store_rows",
+        "old": "releases/test_old",
+    }
+    for name, file in elsewhere.items():
+        suite.write(file, f"def test_{name}(count): count('accounts')")
+    suite.record()
+
+    eighths = [suite.repeat(eighth) for eighth in range(1, 9)]
+
+    always = name_cases("covers_two", "finds_nothing", "builds_sql", "works_in_another_process")
+    always |= name_cases("an_upgrade", "race", "one_engine", *elsewhere)
+    assert set.intersection(*eighths) == always
+    rotating = name_cases("covers_two_slowly") | {f"test_common[postgres-{case}]" for case in range(24)}
+    assert sorted(name for eighth in eighths for name in eighth - always) == sorted(rotating)
+    left_out = len(rotating - eighths[-1])
+    assert (
+        f"2 cover the statements, 3 have no usable record, {25 - left_out} take their turn, {left_out} are left out."
+        in suite.output
+    )
+    assert suite.repeat("all") == always | rotating
+
+
+def test_a_moved_test_runs_until_it_is_recorded_again(suite, tmp_path):
+    suite.write(RULES, COMMON)
+    suite.record()
+    (tmp_path / "tests/conformance/rules").rename(tmp_path / "tests/conformance/moved")
+    assert len(suite.repeat(1)) == 24
+    suite.record()
+    assert len(suite.repeat(1)) < 12
+
+
+def test_a_later_record_adds_to_an_earlier_one(suite):
+    suite.write(RULES, COMMON)
+    suite.record("-k", "1")
+    suite.record("-k", "not 1")
+    suite.repeat(1)
+    assert "1 cover the statements, 0 have no usable record" in suite.output
+
+
+@pytest.mark.parametrize("engine", ["sqlite", "postgres"])
+def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_it(suite, engine):
+    """On SQLite, it stands for a record that promises too much. On PostgreSQL, it would run in only one of eight commits."""
+    processes = ("--numprocesses=2", "--dist=loadfile")
+    suite.write(RULES, COMMON + ONE_ENGINE.format(engine=engine))
+    suite.record(*processes)
+
+    suite.repeat("all", *processes, exit_code=pytest.ExitCode.TESTS_FAILED)
+    assert "FAILED: count.tickets must run on PostgreSQL" in suite.output
+    assert f"See tests/{RULES}.py::test_uneven[postgres]" in suite.output
+
+    suite.write("conformance/rules/test_store_tickets", "def test_tickets(count): count('tickets')")
+    suite.repeat("all", *processes)
+    assert "FAILED" not in suite.output
