@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import re
+
 import pytest
 
 from tests.releases.frozen import lines
@@ -15,8 +17,18 @@ __all__ = ["pmp", "printed", "site"]  # fixtures
 ADVICE = "Somebody relies on this. Keep it, or list it in intended_breaks.py and in the changelog."
 
 
+def without_variable_names(line):
+    """Reduce an outbox key to its shape, because no database stores the names of its variables. Keep any other line."""
+    if not line.startswith("outbox key "):
+        return line
+    email, _, key = line.partition(":")
+    is_one_expression = key and "{" not in key
+    return f"{email}:" + ("{}" if is_one_expression else re.sub(r"\{.*?\}", "{}", key))
+
+
 def breaks(released, today):
     """Return the offers that are gone, and the new demands of released things."""
+    released, today = set(map(without_variable_names, released)), set(map(without_variable_names, today))
     gone = {line for line in released - today if " needs " not in line}
     demanded = {line for line in today - released if " needs " in line and line.partition(" needs ")[0] in released}
     return sorted(gone | demanded)
@@ -36,6 +48,22 @@ def test_the_public_surface_has_only_intended_breaks():
 )
 def test_a_lost_name_and_a_new_demand_are_noticed(today, found):
     assert breaks({"pmp pause", "pmp pause --why", "pmp pause needs --why"}, today) == found
+
+
+@pytest.mark.parametrize(
+    ("released", "today", "is_break"),
+    [
+        ("{number}:{occasion}", "{ticket_number}:{dedup_key}", False),
+        ("number", "name_ticket(message)", False),
+        ("number", "{ticket_number}", False),
+        ("number", "", True),
+        ("{number}:{period}", "{number}", True),
+        ("{number}:{period}", "{number}-{period}", True),
+        ("{number}:taken back", "{number}:withdrawn", True),
+    ],
+)
+def test_only_the_shape_of_an_outbox_key_counts(released, today, is_break):
+    assert bool(breaks({f"outbox key ticket.opened:{released}"}, {f"outbox key ticket.opened:{today}"})) == is_break
 
 
 def test_an_intended_break_covers_whole_words_and_no_stored_name():
