@@ -25,7 +25,6 @@ _PAGE_PATTERNS = (
     "SECURITY.md",
     "bench/README.md",
     "tests/README.md",
-    "deploy/*.md",
     "docs/**/*.md",
 )
 _COPIED_SUFFIXES = {".png", ".json"}

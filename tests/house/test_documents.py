@@ -142,13 +142,11 @@ def test_every_page_is_at_most_two_clicks_from_the_readme() -> None:
     assert set(committed("*.md")) - reached == set()
 
 
-def test_the_manual_has_the_last_two_upgrades_and_the_older_notes_have_the_others() -> None:
-    def list_versions(page: str, heading: str) -> list[str]:
-        return re.findall(rf"^## {heading}(\d+\.\d+\.\d+)", prose(ROOT / page), re.MULTILINE)
-
-    _, *earlier_releases = list_versions("CHANGELOG.md", "")
-    assert list_versions("docs/operations/upgrade-notes.md", "Upgrading from ") == earlier_releases[:2]
-    assert list_versions("deploy/older-upgrade-notes.md", "Upgrading from ") == earlier_releases[2:]
+def test_the_changelog_has_the_upgrade_from_the_previous_release_and_only_that_rollback() -> None:
+    changelog = prose(ROOT / "CHANGELOG.md")
+    _, previous, *_ = re.findall(r"^## (\d+\.\d+\.\d+)", changelog, re.MULTILINE)
+    assert f"\n### Upgrading from {previous}\n" in changelog
+    assert re.findall(r"^#+ Rolling back to (.*)", changelog, re.MULTILINE) == [previous]
 
 
 @pytest.mark.long
@@ -213,7 +211,7 @@ def test_every_metric_is_in_the_reference() -> None:
 
 
 def test_documents_name_only_commands_and_settings_that_exist() -> None:
-    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md", "deploy/*.md"))
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
     assert set(re.findall(r"(?:`|^ {4}|^)pmp ([a-z-]{2,})\b", text, re.MULTILINE)) <= COMMANDS.keys()
     settings = {f"PMP_{name.upper()}" for name in fields()} | {"PMP_SETTINGS_FILE", "PMP_PRIVATE_RABBITMQ"}
     settings |= set(re.findall(r"^\| `(PMP_PROGRAMME__\w+)`", (ROOT / "docs/reference/settings.md").read_text(), re.M))
@@ -268,7 +266,7 @@ def test_documents_name_only_subcommands_and_options_that_exist() -> None:
         name: {"--help", *(flag for argument in command.assemble_argument_collection() for flag in argument.names)}
         for name, command in commands()
     }
-    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md", "deploy/*.md"))
+    text = "".join(page.read_text("utf-8") for page in committed("README.md", "docs/*.md"))
     wrong = set()
     for line in re.findall(r"(?:`|^ {4}|^)(pmp [a-z][^`#|\n]*)", text, re.MULTILINE):
         words = line.split()

@@ -229,13 +229,14 @@ class Operator:
         run(*steps.step(5).lines(), steps.step(6).inline("systemctl"))
         assert self.version in run(steps.step(6).inline("pmp status"))
         self.back_up()
-        run(self.page("upgrade-notes").section(f"Upgrading from {self.previous_version}").inline("pmp prove"))
+        run(steps.step(7).inline("pmp prove"))
 
     def roll_back(self) -> None:
         """Go back to the backup from before the upgrade. The ticket that was opened since then must survive."""
         run, steps = self.server.run, self.page("upgrade").section("Roll back")
         run(self.page("upgrade").step(3).inline("systemctl"))
-        run(*self.page("upgrade-notes").section(f"Rolling back to {self.previous_version}").lines())
+        changelog = Passage((self._bundle / "CHANGELOG.md").read_text())
+        run(*changelog.section(f"Rolling back to {self.previous_version}").lines())
         for file in (_SETTINGS, "/etc/pmp-portal/portal.toml", "/etc/pmp-sftp/sftp.toml"):
             run(f"sed -i '1i setting_of_a_later_release = true' {file}")
         run(*(line.replace("VERSION", self.previous_version) for line in steps.step(1).lines()))

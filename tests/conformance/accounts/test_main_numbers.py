@@ -114,7 +114,7 @@ async def test_renewing_an_additional_dea_number_ends_no_sanction(office, status
 
 @pytest.mark.parametrize(("number", "account_ids"), [("CSP2", ["doctor"]), ("CSP1", [])])
 async def test_the_manuals_query_finds_a_reinstatement_by_another_number(office, number, account_ids):
-    page = (Path(__file__).parents[3] / "deploy/older-upgrade-notes.md").read_text()
+    page = (Path(__file__).parents[3] / "CHANGELOG.md").read_text()
     query = re.search(r"## Reinstated by another number.*?```sql(.*?);", page, re.DOTALL)[1]
     await office.accept(report("csp", None, "lapsed"), report("csp", number))  # A sanction left the same history.
     assert [row[0] for row in await rows(office.store, query)] == account_ids
