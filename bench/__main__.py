@@ -54,7 +54,7 @@ PUBLISHED: Mapping[str, Figure] = {
     "locks": write_locks,
     "switching": switching,
 }
-"""The figures of docs/performance.md and bench/README.md."""
+"""The benchmarks of `make bench`. docs/evaluation.md has the main results."""
 FIGURES: Mapping[str, Figure] = {
     **PUBLISHED,
     "versions": versions,

@@ -55,7 +55,7 @@ def _describe_type(field: FieldRow) -> str:
     if "(secret" in field.content:  # The guide refers to a section of its own page, which the manual lacks.
         return "[secret](../../publishing/secrets.md) string"
     if field.content == _ID_FORMAT:
-        return "[ID](../../publishing/values.md#in-messages-commands-and-the-portal) string"
+        return "[ID](../formats.md#in-messages-commands-and-the-portal) string"
     codes = field.content.removeprefix("one of: ").split(", ")
     is_explained = all(code.isdigit() and f"`{code}`" in field.description for code in codes)
     return "string code" if is_explained else field.content

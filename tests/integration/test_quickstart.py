@@ -109,10 +109,10 @@ def test_the_readme_shows_a_real_reply_and_email(local_site: LocalSite, tmp_path
     """Only the ticket's number and the date depend on the run."""
     section = (ROOT / "README.md").read_text("utf-8").partition("## A message, its reply")[2].partition("\n## ")[0]
     page = tmp_path / "page.md"
-    page.write_text(section.replace("T2026-000001", "T…"), "utf-8")
+    page.write_text(section.replace("T2027-000001", "T…"), "utf-8")
     run_page(page, local_site)
     (shown_text,) = re.findall(r"^> (Thank you.* respond by)", section, re.MULTILINE)
-    assert shown_text in " ".join(local_site.wait_for_mail("ticket.opened", "kim@example.org").split())
+    assert shown_text in " ".join(local_site.wait_for_mail("ticket.opened", "bo@example.org").split())
 
 
 @pytest.mark.server
