@@ -127,7 +127,6 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
     last_day_errors = {
         "missing": "Enter the end date.",
         "not_valid": "The end date cannot be before the start date.",
-        "period_not_possible": "The end date cannot be in the future.",
     }
     form = Form(
         context,

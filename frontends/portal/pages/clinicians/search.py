@@ -64,13 +64,13 @@ _ANIMAL_BIRTH_DATE: Final = Date("animal.date_of_birth", "Animal's date of birth
 # ``read_period`` combines these two into the message's period.
 PERIOD_FIELDS: Final = (
     Date(
-        "period",
+        "period.from_on",
         "Report start date",
         is_optional=True,
         is_sent=False,
         hint="Leave blank to use the program's standard lookback period.",
     ),
-    Date("until", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
+    Date("period.to_on", "Report end date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
 )
 
 
@@ -185,17 +185,15 @@ async def activity(context: RequestContext) -> Response:
 
 def read_period(context: RequestContext, form: Form, last_day: date | None = None) -> dict[str, Any] | None:
     """Return the period that the user entered, or None for the default. Without an end, it ends on ``last_day`` or today."""
-    first = form.values.get("period")
-    last = form.values.get("until")
+    first = form.values.get("period.from_on")
+    last = form.values.get("period.to_on")
     if first is None:
         if last is not None:
-            form.fail("Enter a start date, or leave both dates blank.", "period")
+            form.fail("Enter a start date, or leave both dates blank.", "period.from_on")
         return None
-    if last is not None and last > context.today:  # The back end's reply would not say which of the two dates is wrong.
-        form.fail("The end date cannot be in the future.", "until")
     last = last or last_day or context.today
     if last < first:
-        form.fail("The start date cannot be after the end date.", "period")
+        form.fail("The start date cannot be after the end date.", "period.from_on")
     return {"from_on": first, "to_on": last}
 
 

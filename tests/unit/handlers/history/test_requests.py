@@ -40,7 +40,7 @@ async def office(bench: HandlerBench) -> SearchOffice:
         (("Robin", "Example", "1903-01-31"), {}, ("not_a_birth_date", "patient.date_of_birth")),
         (("Robin", "Example", "2027-01-31"), {}, ("not_a_birth_date", "patient.date_of_birth")),
         (ROBIN, {"period": Period(from_on=date(2020, 1, 1), to_on=TODAY)}, ("period_not_possible", "period")),
-        (ROBIN, {"period": Period(from_on=TODAY, to_on=date(2027, 1, 1))}, ("period_not_possible", "period")),
+        (ROBIN, {"period": Period(from_on=TODAY, to_on=date(2027, 1, 1))}, ("period_not_possible", "period.to_on")),
         (ROBIN, {"date_of_death": TODAY + timedelta(days=1)}, ("period_not_possible", "date_of_death")),
         (ROBIN, {"date_of_death": date(1980, 1, 30)}, ("period_not_possible", "date_of_death")),
         (ROBIN, {"is_current_patient": False}, ("field_missing", "is_current_patient")),
