@@ -389,9 +389,10 @@ class Question(Shown):
 
 
 class AskedSupervisor(LinkedPerson):
-    """A supervisor whom an applicant named (rule 7)."""
+    """A supervisor whom an applicant named (rule 7). One who is not active can neither decide nor count as an approval."""
 
     state: str
+    is_active: bool
 
 
 class ListedRegistration(Shown):

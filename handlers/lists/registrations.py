@@ -118,7 +118,14 @@ async def _warn_of_replaced_identity(tx: Transaction, application: stored.Regist
 async def _list_supervisors(tx: Transaction, registration_id: str) -> list[AskedSupervisor]:
     links = await delegates.list_supervisors(tx, registration_id)
     return [
-        AskedSupervisor(id=link.supervisor_id, name=link.name, email=link.email, state=link.state) for link in links
+        AskedSupervisor(
+            id=link.supervisor_id,
+            name=link.name,
+            email=link.email,
+            state=link.state,
+            is_active=link.is_supervisor_active,
+        )
+        for link in links
     ]
 
 

@@ -2,6 +2,7 @@
 
 import pytest
 
+from messages.account import AccountReinstated, AccountSuspended
 from messages.approval import ApprovalDocumentJudged, ApprovalSupervisorDecided
 from tests.portal.people import ADMINISTRATOR, DELEGATE
 from tests.portal.registrations import png, upload
@@ -24,6 +25,24 @@ async def test_a_supervisors_approval_is_pending_only_while_somebody_is_asked(po
         )
     page = await (await portal.browser(assistant)).open(f"/registrations/{assistant.id}")
     assert f"Supervisor approval {status}" in page.text
+
+
+@pytest.mark.parametrize("status", ["Pending", "Approved"])
+async def test_a_suspended_supervisor_does_not_count_until_she_is_reinstated(portal, status):
+    doctor = await portal.person()
+    assistant = await portal.applicant(DELEGATE, supervisor=doctor)
+    if status == "Approved":
+        await portal.does(
+            ApprovalSupervisorDecided, registration_id=assistant.id, supervisor=doctor.email, decision="approve"
+        )
+    decision = {"account_id": doctor.id, "administrator": ADMINISTRATOR, "reason": "A complaint."}
+    await portal.does(AccountSuspended, **decision, ground="other")
+    browser = await (await portal.browser(assistant)).open(f"/registrations/{assistant.id}")
+    assert "Supervisor approval Supervisor needed" in browser.text
+    assert f"{doctor.email} Account not active" in (await browser.follow("Add a supervisor")).text
+    await portal.does(AccountReinstated, **decision)
+    assert f"Supervisor approval {status}" in (await browser.open(f"/registrations/{assistant.id}")).text
+    assert f"{doctor.email} {status}" in (await browser.follow("View or add supervisors")).text
 
 
 async def test_no_supervisor_is_asked_before_the_address_is_confirmed(portal):

@@ -60,12 +60,13 @@ async def show_status(context: RequestContext) -> Response:
 
 
 def _assess_supervisor_step(registration: ListedRegistration) -> str:
-    """Return the state of the supervisor's approval. It is ``pending`` only while somebody has been asked."""
+    """Return the state of the supervisor's approval. It is ``pending`` only while somebody can decide."""
     if all(requirement.code != "supervisor_missing" for requirement in registration.needs):
         return "approved"
     if registration.verified_at is None:
         return "unverified"
-    return "pending" if any(supervisor.state == "asked" for supervisor in registration.supervisors) else "needed"
+    can_decide = any(supervisor.state == "asked" and supervisor.is_active for supervisor in registration.supervisors)
+    return "pending" if can_decide else "needed"
 
 
 @page("/registrations/{reference}/documents", "signed_in", file_bytes_max=lambda _: documents.BYTES_MAX)
