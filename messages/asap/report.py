@@ -112,10 +112,11 @@ class FileReport:
             )
         if self.form == "test":
             return "This is a test file. It was validated, but no records were saved."
+        has_void = any(is_void_of_rejected(fault.message) for fault in self.faults)
         sentences = (
             REVIEW_TEXT if self.needs_review else "",
             _VOID_TEXTS[self.status] if self.form == "void" else "",
-            _summarize_counts("record", self._record_count, self._rejected_record_count),
+            _summarize_counts("record", self._record_count, self._rejected_record_count, has_void=has_void),
             _summarize_counts("zero report", self.zero_reports, self.zero_reports_in_error),
         )
         return " ".join(filter(None, sentences))
@@ -167,13 +168,18 @@ def is_void_of_rejected(message: str) -> bool:
     return CHECKS["R29.rejected"].what_to_do in message
 
 
-def _summarize_counts(noun: str, total: int, in_error: int) -> str:
-    """Return a sentence that says how many items were accepted or rejected, or an empty string if there are none."""
+def _summarize_counts(noun: str, total: int, in_error: int, *, has_void: bool = False) -> str:
+    """Return a sentence that says how many items were accepted or rejected, or an empty string if there are none.
+
+    ``has_void`` says that a void follows a rejected record. Resubmitting that record would report a canceled fill.
+    """
     if not total:
         return ""
     if not in_error:
         return f"The {noun} was accepted." if total == 1 else f"All {total} {noun}s were accepted."
     subject = f"The {noun}" if total == 1 else f"{in_error} of {total} {noun}s"
     if in_error == 1:
+        if has_void:
+            return f"{subject} was rejected, and a void follows it. Do not resubmit it unless the fill was dispensed."
         return f"{subject} was rejected. Please correct and resubmit it."
-    return f"{subject} were rejected. Please correct and resubmit them."
+    return f"{subject} were rejected. Please correct and resubmit {'those that you have not voided' if has_void else 'them'}."

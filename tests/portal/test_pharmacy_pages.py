@@ -38,10 +38,18 @@ async def test_the_card_of_a_rejected_record_mentions_its_void(portal):
     own, browser = await contact(portal)
     await upload(browser, own.file("1", own.record("7", DSP16=""), own.record("7", "02")))
     assert "Warnings to review" not in browser.text
+    assert "1 of 2 records was rejected, and a void follows it. Do not resubmit it unless" in browser.text
     for page in (browser.text, (await browser.open("/reports")).text):
         assert "If the fill was not dispensed, do not resubmit that record." in page
     await upload(browser, own.file("2", own.record("7", "02")))
     assert "Mark as not dispensed" not in (await browser.open("/reports")).text
+
+
+@pytest.mark.parametrize(("voided", "advice"), [("7", "those that you have not voided."), ("9", "them.")])
+async def test_the_summary_does_not_ask_for_a_rejected_record_that_was_voided(portal, voided, advice):
+    own, browser = await contact(portal)
+    await upload(browser, own.file("1", own.record("7", DSP16=""), own.record("8", DSP16=""), own.record(voided, "02")))
+    assert f"2 of 3 records were rejected. Please correct and resubmit {advice}" in browser.text
 
 
 async def test_errors_beyond_the_reports_limit_are_explained_in_general(tmp_path):
