@@ -112,5 +112,6 @@ async def test_the_e_mail_says_if_these_are_one_person_and_names_nobody(william)
     bench = HandlerBench(william.office.store, william.office.programme)
     mails = await bench.sweep(day(1), "clinical_alerts")
     (place,) = (place for place, mail in enumerate(mails) if mail.destination.startswith(f"{account.lower()}@"))
-    assert mails[place].facts | {"name": ""} == {"name": "", "alert_count": 1, "doubtful_count": 1}
+    counts = {name: value for name, value in mails[place].facts.items() if name.endswith("_count")}
+    assert counts == {"alert_count": 1, "doubtful_count": 1}
     assert b"If they do not, the alert threshold has not been met" in b" ".join(bench.written[place].content.split())

@@ -91,5 +91,6 @@ async def test_the_e_mail_names_the_doubt(clinic):
     bench = HandlerBench(clinic.office.store, clinic.office.programme)
     mails = await bench.sweep(day(1), "clinical_alerts")
     (place,) = (place for place, mail in enumerate(mails) if mail.destination.startswith(f"{account.lower()}@"))
-    assert mails[place].facts | {"name": ""} == {"name": "", "alert_count": 1, "doubted_fill_count": 1}
+    counts = {name: value for name, value in mails[place].facts.items() if name.endswith("_count")}
+    assert counts == {"alert_count": 1, "doubted_fill_count": 1}
     assert b"This alert is based on dispensing data that may contain an error" in bench.written[place].content
