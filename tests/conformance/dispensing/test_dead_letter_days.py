@@ -82,6 +82,14 @@ async def test_the_task_and_the_pharmacys_entry_name_the_postponed_days(office):
     assert entries == {DEA: (ListedDays(from_on=june(9), to_on=june(15)),), "AS1234563": None}
 
 
+async def test_a_failed_submission_does_not_hide_a_task_even_on_its_first_day(office):
+    month = await begin(office)
+    assert await month.tasks(10) == []
+    await fail_file(month, office, 11, fill(11))
+    (task,) = [row for row in await month.tasks(11) if DEA in row]
+    assert "no data reported for June 2, 2026; data for June 3 to June 9, 2026 may be in a" in task
+
+
 async def test_no_task_arises_within_that_week_even_if_reminders_are_few(office):
     month = await begin(office)
     month.programme = replace(
