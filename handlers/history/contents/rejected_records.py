@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 
 from handlers.dispensing.feedback.waiting_reports import find_by_patient, find_by_prescription
-from handlers.history.contents.pharmacies import load_owners
+from handlers.history.contents.pharmacies import describe_pharmacies, load_owners
 from handlers.history.contents.supplies import Dispensed
 from handlers.patients.keys import Person
 from handlers.program.policy import Policy
@@ -51,8 +51,11 @@ async def warn_of_rejected_records(
 
 async def _name_pharmacies(tx: Transaction, numbers: set[str], shown: Sequence[Dispensed]) -> str:
     """Name only the pharmacies of fills that the report shows. Another one may be a namesake's, or a treatment program."""
-    register, _ = await load_owners(tx, shown)
-    shown_names = {entry.dispenser: entry.name for entry in register.values()}
+    register, owners = await load_owners(tx, shown)
+    pharmacies = await describe_pharmacies(
+        tx, register, owners
+    )  # The report prefers a pharmacy's name in its own files.
+    shown_names = {register[number].dispenser: pharmacies[number].name for number in owners if number in register}
     entries = await pharmacy_numbers.load_entries(tx, numbers)
     names = {shown_names.get(entries[number].dispenser) if number in entries else None for number in numbers}
     known = sorted(filter(None, names))
