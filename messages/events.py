@@ -37,6 +37,11 @@ def events() -> Mapping[str, Mapping[str, str]]:
     return MappingProxyType(dict(sorted(fields_by_event.items())))
 
 
+def list_publishing_kinds(event: str) -> list[str]:
+    """Return the message types whose handlers can publish an event."""
+    return [kind for kind, model in kinds().items() if event in _declared_by(model)]
+
+
 def _declared_by(model: type[Message]) -> Mapping[str, Mapping[str, str] | None]:
     """Return a model's events by full name. The fields are None for an event that is described elsewhere."""
     return {
