@@ -1,4 +1,4 @@
-"""One email meets every sequence of up to four failures, and then a server that works (docs/operations/mail.md, "Retries").
+"""One email meets every sequence of up to four failures, and then a server that works.
 
 An acceptance ends a sequence, so these are all that can happen in an email's first four attempts.
 """
