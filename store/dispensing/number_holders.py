@@ -5,7 +5,8 @@ identifies A. Afterward it identifies B, and is *shared*: the *owner* of a recor
 record was first stored. If A was a treatment program, the number stays protected (rule 98).
 
 A row of ``number_holders`` says that a dispenser had a number from the message ``since_seq`` on. ``facility`` is its type of
-facility on the day when it gave the number up. A number that was never given up has no rows.
+facility on the day when it gave the number up, or ``denied`` if it had been decided by then that it is not a treatment program.
+A number that was never given up has no rows.
 
 ``dispenser`` is a dispenser's key, except in the table of records, where that column has the number.
 """
@@ -20,6 +21,7 @@ from typing import Literal, NamedTuple
 
 from store.contract import Row, Transaction
 from store.dispensing import treatment_statuses
+from store.dispensing.treatment_statuses import PROGRAM, UNDECIDED, Status
 from store.fields import build_from_row
 from store.fill_rows import RecordKey
 
@@ -73,19 +75,29 @@ async def replace_numbers(tx: Transaction, dispenser: str, numbers: Collection[s
         await _take(tx, number, dispenser, seq)
     if entry is None:
         return new_numbers
-    # A later decision may be only about a buyer, so the numbers that a possible program gives up stay protected (rule 98).
-    facility = treatment_statuses.PROGRAM if status in treatment_statuses.UNDECIDED else entry["facility"]
     for number in sorted(old_numbers - new_numbers):
-        await _give_up(tx, number, dispenser, facility)
+        await _give_up(tx, number, dispenser, _choose_last_facility(entry["facility"], status))
     history = await _load_history(tx, dispenser)
     return new_numbers | history.identifying
+
+
+def _choose_last_facility(facility: str, status: Status | None) -> str:
+    """Return what a dispenser was under a number that it gives up. A later decision may be only about a buyer (rule 98)."""
+    if facility == PROGRAM or status in UNDECIDED:
+        return PROGRAM
+    return "denied" if status == "denied" else facility
 
 
 async def _inherit_protection(tx: Transaction, number: str, dispenser: str) -> None:
     """Keep a number protected that was unregistered until now, or that the dispenser takes back."""
     await treatment_statuses.inherit_claim(tx, number, dispenser)
-    if await tx.row("number_holders.given_up_by_program", number=number, dispenser=dispenser):
+    if await was_given_up_as(tx, number, dispenser, PROGRAM):
         await treatment_statuses.set_status(tx, dispenser, "omitted")  # It was a program, so this needs a decision.
+
+
+async def was_given_up_as(tx: Transaction, number: str, dispenser: str, facility: str) -> bool:
+    """Return whether a dispenser gave up this number with this ``facility``."""
+    return await tx.row("number_holders.given_up_as", number=number, dispenser=dispenser, facility=facility) is not None
 
 
 async def keep_protected(tx: Transaction, number: str, dispenser: str) -> None:

@@ -44,9 +44,9 @@ LIMIT 1
 -- name: keep_protected
 UPDATE number_holders SET facility = 'treatment_programme' WHERE number = :number AND dispenser = :dispenser
 
--- name: given_up_by_program
+-- name: given_up_as
 SELECT since_seq FROM number_holders
-WHERE number = :number AND dispenser = :dispenser AND state = 'held' AND facility = 'treatment_programme' LIMIT 1
+WHERE number = :number AND dispenser = :dispenser AND state = 'held' AND facility = :facility LIMIT 1
 
 -- name: treatment_programs
 -- Rule 98: The protected ones among these numbers. Each holder of a number gives 1 if it is or may be a program, 0 if it was

@@ -56,11 +56,16 @@ class RegisterLookup:
         )
         dispenser = None if is_other_site else match
         others = self._find_other_entries(numbers)
+        stored_under = next(filter(None, numbers), "")
+        # A former number may be a seller's, which a decision about the buyer does not cover.
+        is_decided = (
+            dispenser is not None and self.is_denied(dispenser) and stored_under not in dispenser.former_numbers
+        )
         return PharmacyIdentity(
             dispenser=dispenser,
             facility=PROGRAM if is_other_site else self._choose_facility(dispenser, declared_facility),
-            is_program=dispenser is not None and self._is_program_number(next(filter(None, numbers)), dispenser),
-            sign=self._find_sign(dispenser, others, declares_program=declares_program),
+            is_program=dispenser is not None and self._is_program_number(stored_under, dispenser),
+            sign=None if is_decided else self._find_sign(others, declares_program=declares_program),
             other_entries=tuple(other.dispenser for other in others),
         )
 
@@ -137,12 +142,8 @@ class RegisterLookup:
         is_current_program = dispenser.facility == PROGRAM and number not in dispenser.former_numbers
         return is_current_program or (number, dispenser.dispenser) in self._programs
 
-    def _find_sign(
-        self, dispenser: Dispenser | None, others: Sequence[Dispenser], *, declares_program: bool
-    ) -> Status | None:
+    def _find_sign(self, others: Sequence[Dispenser], *, declares_program: bool) -> Status | None:
         """Return the status that a pharmacy gets by declaring itself a treatment program, or by using a program's number."""
-        if dispenser is not None and self.is_denied(dispenser):
-            return None
         if declares_program:
             return "records"
         return "shared" if any(map(self._counts_as_program, others)) else None

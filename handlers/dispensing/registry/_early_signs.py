@@ -17,7 +17,7 @@ from handlers.dispensing.registry.treatment_programs import is_for_dependence
 from handlers.drugs.derived_fields import is_methadone
 from handlers.sweeps import change
 from store.contract import Row, Transaction
-from store.dispensing import drugs, number_holders, pharmacy_numbers, program_numbers, sign_search, treatment_statuses
+from store.dispensing import drugs, number_holders, pharmacy_numbers, program_numbers, sign_search
 from store.dispensing.treatment_statuses import TREATMENT_MARK
 from store.reviews.spans import Position
 
@@ -57,7 +57,7 @@ async def _select_possible_signs(tx: Transaction, rows: Sequence[Row]) -> list[R
 
 
 async def _identify_senders(tx: Transaction, rows: Sequence[Row]) -> list[tuple[str, str]]:
-    """Return pairs of a dispenser's key, which may be empty, and a number. A decision against a program is final."""
+    """Return pairs of a dispenser's key, which may be empty, and a number."""
     if not rows:
         return []
     entries = await pharmacy_numbers.load_entries(tx, {row["dispenser"] for row in rows})
@@ -65,9 +65,7 @@ async def _identify_senders(tx: Transaction, rows: Sequence[Row]) -> list[tuple[
     owner_numbers = await number_holders.find_owner_numbers(tx, rows, holders)
     owners = await pharmacy_numbers.load_entries(tx, set(owner_numbers))
     keys = {number: owner.dispenser for number, owner in owners.items()}
-    statuses = await treatment_statuses.load_statuses(tx, set(keys.values()))
-    senders = {(keys.get(owner, ""), row["dispenser"]) for row, owner in zip(rows, owner_numbers, strict=True)}
-    return sorted((key, number) for key, number in senders if statuses.get(key) != "denied")
+    return sorted({(keys.get(owner, ""), row["dispenser"]) for row, owner in zip(rows, owner_numbers, strict=True)})
 
 
 async def _store_result(

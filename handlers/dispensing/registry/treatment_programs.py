@@ -194,14 +194,10 @@ async def _store_sign(tx: Transaction, sign: _Sign) -> None:
         return
     if await treatment_statuses.add_claim(tx, dispenser=sign.dispenser, number="", status=sign.status):
         await _protect_other_sites(tx, sign.dispenser)
-    # A former number may be a seller's, and the decision will only be about the buyer.
+    # A former number may be a seller's, and no decision about the buyer covers it, whether earlier or later.
     entry = await dispensers.get(tx, sign.number)
-    if (
-        entry
-        and entry.dispenser == sign.dispenser
-        and sign.number in entry.former_numbers
-        and await is_undecided(tx, entry)
-    ):
+    is_former = entry is not None and entry.dispenser == sign.dispenser and sign.number in entry.former_numbers
+    if is_former and not await number_holders.was_given_up_as(tx, sign.number, sign.dispenser, "denied"):
         await number_holders.keep_protected(tx, sign.number, sign.dispenser)
 
 

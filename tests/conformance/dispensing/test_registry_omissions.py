@@ -85,6 +85,29 @@ async def test_a_sellers_sign_that_arrives_after_the_sale_outlasts_the_decision_
     assert (await registry.disclosed(), await registry.tasks()) == (disclosed, set())
 
 
+@pytest.mark.parametrize("way", WAYS)
+@pytest.mark.parametrize("sign", [{"DSP24": "02"}, {"PHA14": "05"}], ids=["methadone", "type"])
+@pytest.mark.parametrize(("signed", "disclosed"), [(MAIN, {2}), (NORTH, {1, 2, 3})])
+async def test_a_sellers_sign_counts_although_the_buyer_is_already_cleared(registry, way, sign, signed, disclosed):
+    await registry.fill(MAIN, 1)
+    await registry.change(MAIN, dea=NORTH)
+    await registry.fill(NORTH, 2, DSP24="02")
+    await registry.deny(NORTH)
+    await registry.settle()
+    await registry.fill(signed, 3, way, **sign)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == (disclosed, set())
+
+
+async def test_a_sellers_sign_outlasts_the_buyers_mistaken_type(registry):
+    await registry.change(MAIN, dea=NORTH, facility=PROGRAM)
+    await registry.fill(MAIN, 1, DSP24="02")
+    await registry.fill(NORTH, 2)
+    await registry.deny(NORTH)
+    await registry.settle()
+    assert await registry.disclosed() == {2}
+
+
 async def test_a_false_sign_under_a_former_number_ends_with_a_decision_on_that_number(registry):
     await registry.change(MAIN, dea=NORTH)
     await registry.fill(MAIN, 1, DSP24="02")
