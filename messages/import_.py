@@ -339,7 +339,10 @@ class ImportedDispenser(LenientRow):
     exempt_to_on: Day | None = None
     closed_weekdays: ClosedWeekdays | None = None
     protected_numbers: Annotated[tuple[Annotated[ShortLine, AfterValidator(normalize_identifier)], ...], Items(50)] = ()
-    """Its current or former numbers whose fills may be an opioid treatment program's, and are hidden from law enforcement."""
+    """Its current or former numbers whose fills may be an opioid treatment program's, and are hidden from law enforcement.
+
+    A row without ``dea``, ``npi`` and ``ncpdp`` only protects these numbers, and registers nobody.
+    """
 
     @classmethod
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
@@ -348,10 +351,10 @@ class ImportedDispenser(LenientRow):
 
     @model_validator(mode="after")
     def _require_an_identifier(self) -> Self:
-        if not (self.dea or self.npi or self.ncpdp):
-            explanations = [
-                f", and {name} is not a valid number" for name in ("dea", "npi", "ncpdp") if name in self.left_out
-            ]
+        explanations = [
+            f", and {name} is not a valid number" for name in ("dea", "npi", "ncpdp") if name in self.left_out
+        ]
+        if not (self.dea or self.npi or self.ncpdp) and (explanations or not self.protected_numbers):
             raise ValueError("requires at least one of dea, npi or ncpdp" + "".join(explanations))
         self._check_exemption()
         return self

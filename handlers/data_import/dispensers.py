@@ -69,7 +69,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
         # ``track_contacts`` records in each dispenser's history how the batch changed its contacts. A number can itself be a key.
         async with track_contacts(context, numbers | keys):
             outcomes += await store_row_by_row(
-                [context], store=_store_dispenser, provides=_list_prerequisites, finish=_warn_of_missing_email
+                [context], store=_store_row, provides=_list_prerequisites, finish=_warn_of_missing_email
             )
     return outcomes
 
@@ -77,7 +77,7 @@ async def import_dispensers(contexts: Sequence[HandlerContext[ImportDispensers]]
 async def _warn_of_missing_email(context: AnyContext, rows: Mapping[int, ImportedDispenser]) -> Warnings:
     """Yield a warning for each dispenser that has no email address, either in its row or from before."""
     for position, row in rows.items():
-        if row.contact_email:
+        if row.contact_email or not list_numbers(row):
             continue
         stored = await dispensers.get(context.tx, list_numbers(row)[0])
         if stored is not None and not stored.contact_email:
@@ -89,23 +89,23 @@ def _list_prerequisites(row: ImportedDispenser) -> list[str]:
     return [f"dispenser:{number}" for number in list_numbers(row)]
 
 
+async def _store_row(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:
+    """Store the row's dispenser, if it has one, and protect the numbers that it lists (rule 98)."""
+    accepted = await _store_dispenser(context, row) if list_numbers(row) else AcceptedRow(is_changed=True)
+    for number in row.protected_numbers:
+        await protect_stored_records(context.tx, dispenser="", number=number)
+    return accepted
+
+
 async def _store_dispenser(context: AnyContext, row: ImportedDispenser) -> AcceptedRow:
     """Register a dispenser, or update the one that has one of its numbers."""
     existing = await _find_existing(context, row)
     if existing is None:
         await _register(context, row)
-        await _protect_numbers(context, row)
         return AcceptedRow(is_changed=True)
     await _check_protection(context, row, existing)
     await check_exemption(context, row, existing)
-    accepted = await _update(context, row, existing)
-    await _protect_numbers(context, row)
-    return accepted
-
-
-async def _protect_numbers(context: AnyContext, row: ImportedDispenser) -> None:
-    for number in row.protected_numbers:
-        await protect_stored_records(context.tx, dispenser="", number=number)
+    return await _update(context, row, existing)
 
 
 async def _register(context: AnyContext, row: ImportedDispenser) -> None:

@@ -66,6 +66,8 @@ _ACCOUNT_COLUMNS: Final = (
     "trained_on",
 )
 """The columns of an account that take precedence over its registration form."""
+_UNREGISTERED: Final = {"name": "Not registered", "dispenser_kind": "pharmacy"}
+"""The required cells of a line that only protects a number."""
 _NO_EXEMPTION: Final = ("", "", "")
 """An exemption's reason, first day and last day, all empty."""
 
@@ -92,6 +94,16 @@ def _format_cells(values: Iterable[object]) -> list[str]:
 
 
 async def _export_dispensers(tx: Transaction, rows: Sequence[Row], _: Policy) -> Lines:
+    """Return the lines of the registry's entries, and one for each protected number that has no entry (rule 98)."""
+    unregistered = [
+        _format_line(tables.DISPENSERS, **_UNREGISTERED, protected_numbers=[row["number"]])
+        for row in rows
+        if not row["dispenser"]
+    ]
+    return [*await _export_entries(tx, [row for row in rows if row["dispenser"]]), *unregistered]
+
+
+async def _export_entries(tx: Transaction, rows: Sequence[Row]) -> Lines:
     """Return one line for each exemption of a dispenser, or a single line if it has none."""
     numbers = [row["dea"] or row["npi"] or row["ncpdp"] for row in rows]
     registered = await dispensers.load_by_number(tx, numbers) or {}
@@ -293,7 +305,9 @@ async def _export_lookups(tx: Transaction, rows: Sequence[Row], _: Policy) -> Li
 
 TABLES: Mapping[str, Table] = MappingProxyType(
     {
-        "dispensers": Table(tables.DISPENSERS.header, [exports.DISPENSERS], _export_dispensers),
+        "dispensers": Table(
+            tables.DISPENSERS.header, [exports.DISPENSERS, exports.PROTECTED_NUMBERS], _export_dispensers
+        ),
         "licenses": Table(tables.LICENSES.header, [exports.LICENSES], _export_licenses),
         "accounts": Table(tables.ACCOUNTS.header, [exports.ACCOUNTS], _export_accounts),
         "delegates": Table(tables.DELEGATES.header, [exports.DELEGATES], _export_delegates),

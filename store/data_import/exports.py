@@ -31,6 +31,7 @@ class Query:
 
 
 DISPENSERS: Final = Query("exports.dispensers", {"dispenser": ""})
+PROTECTED_NUMBERS: Final = Query("exports.protected_numbers", {"number": ""})
 LICENSES: Final = Query("exports.licenses", {"number_key": ""})
 ACCOUNTS: Final = Query("exports.accounts", {"no": 0})
 DELEGATES: Final = Query("exports.delegates", {"no": 0})

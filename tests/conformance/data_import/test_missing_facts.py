@@ -12,7 +12,6 @@ from handlers.program.policy import Policy
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.history import Period
 from messages.message import GROUPS
-from store.data_import import exports
 from store.dispensing.number_holders import find_treatment_numbers
 from tests.helpers.fill_imports import COMPLETE, DEA, FIRST, LAST, NPI, OTHER, by_npi, many, row
 from tests.helpers.vendor import rows_in, spreadsheet
@@ -84,25 +83,43 @@ async def test_a_new_fill_of_a_sold_program_needs_its_dea_number(operator, facil
     assert await operator.active("dispenser, prescription_number") == expected
 
 
-@pytest.mark.parametrize("is_sold", [False, True])
-async def test_an_export_keeps_the_protection_of_a_possible_or_sold_program(operator, tmp_path_factory, is_sold):
+async def export_dispensers(store):
+    table = TABLES["dispensers"]
+
+    async def export(tx):
+        pages = [await query.rows(tx, None, (date.min, date.max)) for query in table.queries]
+        return [line for page in pages for line in await table.lines_of(tx, page, Policy())]
+
+    return [dict(zip(table.header, line, strict=True)) for line in await store.read(export)]
+
+
+@pytest.mark.parametrize("program", ["possible", "sold", "unregistered"])
+async def test_the_protection_of_a_program_outlasts_two_exports(operator, tmp_path_factory, program):
     entry = {"name": "Elm", "dispenser_kind": "pharmacy", "contact_email": "elm@example.org"}
-    await operator.sends(DispenserRegistered(dea=DEA, facility="treatment_programme" if is_sold else None, **entry))
+    if program != "unregistered":
+        facility = "treatment_programme" if program == "sold" else None
+        await operator.sends(DispenserRegistered(dea=DEA, facility=facility, **entry))
     await operator.imports([row("A", **{"dispenser.details.type": "05"})])
-    if is_sold:
+    if program == "sold":
         await operator.sends(
             DispenserChanged(dispenser=DEA, dea=OTHER, facility="none", keeps_protection=False, **entry)
         )
+    registered = await operator.rows("SELECT dea FROM dispensers")
 
-    async def export(tx):
-        rows = await exports.DISPENSERS.rows(tx, None, (date.min, date.max))
-        return await TABLES["dispensers"].lines_of(tx, rows, Policy())
-
-    (line,) = await operator.portal.store.read(export)
-
+    lines = await export_dispensers(operator.portal.store)
     rights = {"publishers": {"test": ("*", "import.*")}, "speaks_for": {"test": GROUPS}}
-    async with portal_in(tmp_path_factory.mktemp("new"), None, **rights) as portal:
-        operator.publisher = DirectPublisher("test", portal.processor, portal.counted)
-        await operator.imports_table("dispensers", dict(zip(TABLES["dispensers"].header, line, strict=True)))
-        await operator.imports([row("A")])
-        assert await portal.store.read(lambda tx: find_treatment_numbers(tx, [DEA, OTHER])) == {DEA}
+    for _ in range(2):
+        async with portal_in(tmp_path_factory.mktemp("new"), None, **rights) as portal:
+            operator.publisher = DirectPublisher("test", portal.processor, portal.counted)
+            assert await operator.imports_table("dispensers", *lines) == ([], [])
+            await operator.imports([row("A")])
+            assert await portal.store.read(lambda tx: find_treatment_numbers(tx, [DEA, OTHER])) == {DEA}
+            assert portal.counted.rows("SELECT dea FROM dispensers") == [(dea,) for (dea,) in registered]
+            lines = await export_dispensers(portal.store)
+
+
+@pytest.mark.parametrize("cells", [{}, {"dea": "wrong", "protected_numbers": DEA}])
+async def test_a_row_that_is_meant_to_register_a_dispenser_needs_a_number(operator, cells):
+    await operator.imports_table("dispensers", {"name": "Elm", "dispenser_kind": "pharmacy", "dea": ""} | cells)
+    (reason,) = operator.reasons
+    assert "requires at least one of dea, npi or ncpdp" in reason
