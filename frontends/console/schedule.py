@@ -20,6 +20,7 @@ from handlers.operations.alert_keys import name_job_component
 from handlers.operations.status_snapshot import Snapshot
 from handlers.program.schedule import JOBS
 from handlers.sweeps import AnySweep, CleanupSweep, IntervalSweep, sweeps
+from messages.errors import Permanent
 from messages.values.date_display import format_date, format_time
 from workers.operator_tools.operator_actions import run_sweep
 from workers.scheduler.scheduler import Scheduler
@@ -103,7 +104,10 @@ async def _run_for_date(context: ConsoleContext, scheduler: Scheduler, sweep: An
     decision = context.decision()
     if decision is None:  # The operator gave no reason for the audit trail.
         return context.refuse("/schedule")
-    count = await run_sweep(context.site.store, scheduler, sweep, run_date, decision)
+    try:
+        count = await run_sweep(context.site.store, scheduler, sweep, run_date, decision)
+    except Permanent as error:
+        return context.refuse("/schedule", f"No changes were made. {error.text}")
     if count is None:
         return context.refuse(
             "/schedule", f"No changes were made. The {sweep.name} job has already run for {format_date(run_date)}."

@@ -6,6 +6,7 @@ import asyncio
 import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
+from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
 import pytest
@@ -63,11 +64,12 @@ def test_replay_and_discard(store: Path, pmp: Pmp) -> None:
 @pytest.mark.long
 def test_a_sweep_by_hand_runs_once(store: Path, pmp: Pmp) -> None:
     """A dry run claims nothing; the run is the date's only one, and status shows it."""
-    call = ("sweep", "password_expiry", "--on", "2025-11-24", "--json")
+    day = (datetime.now(UTC) - timedelta(days=2)).date().isoformat()
+    call = ("sweep", "password_expiry", "--on", day, "--json")
     assert json.loads(pmp(*call, "--dry-run")[1])["ran"] is False
     assert [json.loads(pmp(*call)[1])["ran"] for _ in range(2)] == [True, False]
     (run,) = json.loads(pmp("status", "--json")[1])["sweeps"]
-    assert (run["sweep"], run["for_date"]) == ("password_expiry", "2025-11-24")
+    assert (run["sweep"], run["for_date"]) == ("password_expiry", day)
 
 
 def test_outbox_list(store: Path, pmp: Pmp) -> None:

@@ -93,6 +93,16 @@ def test_a_chore_prints_how_many_rows_it_checked(pmp: Pmp, capsys: pytest.Captur
     assert "retention" in {one["sweep"] for one in json.loads(pmp("status", "--json"))["sweeps"]}
 
 
+@pytest.mark.parametrize("job", ["credential_expiry", "retention"])
+def test_a_daily_job_waits_for_the_confirmation_of_a_date_after_a_gap(pmp, capsys, job):
+    pmp("sweep", "password_expiry", "--on", "-8")
+    assert main(["sweep", job]) == 1
+    assert "pmp clock" in capsys.readouterr().err
+    assert " ran for " in pmp("sweep", "ticket_targets")
+    pmp("clock", "--why", "The server was switched off.")
+    assert " ran for " in pmp("sweep", job)
+
+
 def test_a_date_to_come_is_only_looked_at(store: Path, pmp: Pmp) -> None:
     """Its run would write what is not yet true: refused as wrong use, and the day's own run is still to come."""
     ahead = (datetime.now(UTC) + timedelta(days=9)).date().isoformat()

@@ -185,6 +185,14 @@ async def test_a_missed_sweep_is_tested_and_then_run(desk: Desk) -> None:
     ]
 
 
+async def test_no_daily_job_runs_after_a_gap_of_over_a_week(desk: Desk) -> None:
+    await desk.sign_in()
+    today = desk.site.programme.policy.local_date(datetime.now(UTC))
+    form = {"part": "password_expiry", "do": "run", "why": "The scheduler was down."}
+    assert "job ran" in await desk.said("/schedule", form | {"on": str(today - timedelta(days=8))})
+    assert "No changes were made. The daily jobs wait" in await desk.said("/schedule", form | {"on": str(today)})
+
+
 async def test_one_message_is_rehearsed(desk: Desk) -> None:
     """It stays open."""
     await fail(desk.site.store, 1)
