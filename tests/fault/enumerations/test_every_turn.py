@@ -5,7 +5,16 @@ import pytest
 from tests.fault.enumerations.harness import run_enumeration
 
 CONSUMERS = ["reader", "slow_reader", "standby", "file_consumer"]
-SERVICES = ["relay", "mail_sender", "scheduler", "projection", "wake_listener", "wake_signals", "login_check"]
+SERVICES = [
+    "relay",
+    "mail_sender",
+    "scheduler",
+    "projection",
+    "due_work",
+    "wake_listener",
+    "wake_signals",
+    "login_check",
+]
 CLIENTS = ["journal_publisher", "client", "postgres_store", "sqlite_store"]
 
 

@@ -31,14 +31,16 @@ from workers.client import Publisher
 from workers.consumer.attempt import Attempt
 from workers.consumer.queue_consumer import ConsumerSettings, QueueConsumer
 from workers.infrastructure.process import Watchdog
-from workers.infrastructure.service_loop import FailureTracker, run_until_stopped
+from workers.infrastructure.service_loop import FailureTracker, run_together, run_until_stopped
 from workers.projection.projection import TreatmentsProjection
+from workers.recovery.change_records import ChangeRecordWriter
 from workers.recovery.journal_publisher import JournalPublisher
 from workers.relay.mail import MailSender
 from workers.relay.publish import OutboxPublisher
 from workers.scheduler import scheduler as scheduler_module
 from workers.settings import load_settings
 from workers.startup.consumers import ConsumerBuilder
+from workers.startup.due_work import DueWork
 from workers.startup.login_check import LoginCheck
 from workers.startup.process import build_processor
 
@@ -199,6 +201,24 @@ async def scheduler(stage):
 async def projection(stage):
     await stage.fill_outbox()
     return stage.serve(TreatmentsProjection(stage.store, stage.processor.programme, factory.now, "test:1").run_once)
+
+
+async def due_work(stage):
+    """One loop finds the new message, and wakes a second one that rests."""
+
+    async def rest():
+        return 0
+
+    await stage.fill_outbox()
+    finder = DueWork(ChangeRecordWriter(stage.store, keys={}, clock=factory.now, send=None), "test:1")
+
+    async def work():
+        resting = run_until_stopped(
+            "resting", rest, stopping=stage.stopping, failures=stage.failures, due_signal=finder.signals["outbox"]
+        )
+        await run_together(resting, stage.serve(finder.run_once))
+
+    return work()
 
 
 async def wake_listener(stage):
