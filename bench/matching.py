@@ -27,7 +27,7 @@ def _arguments() -> argparse.Namespace:
     parser.add_argument("--only", action="append", choices=(*_PARTS, "splink", "merges"))
     parser.add_argument("--seed", type=int, default=1, help="of the relatives and typing errors in --only merges")
     parser.add_argument("--splink", type=Path, metavar="PYTHON", help="the interpreter that has Splink")
-    parser.add_argument("--other", type=Path, help="measure this version instead; 0.16.0 or later")
+    parser.add_argument("--other", type=Path, help="measure the version in this checkout instead")
     parser.add_argument("--cases", type=int, default=0, help="print so many of the cases that count against each row")
     given = parser.parse_args()
     given.only = given.only or [*_PARTS, *(["splink"] if given.splink else [])]

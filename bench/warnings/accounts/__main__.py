@@ -46,7 +46,7 @@ def _parse_arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench.warnings.accounts", description=__doc__)
     parser.add_argument("--accounts", type=int, nargs="+", default=[3000, 30_000], help="play a state of each size")
     parser.add_argument("--seed", type=int, default=1)
-    parser.add_argument("--other", type=Path, default=CHECKOUT, help="measure this version, 0.16.0 or later")
+    parser.add_argument("--other", type=Path, default=CHECKOUT, help="measure this checkout instead")
     storage = parser.add_mutually_exclusive_group()
     storage.add_argument("--postgres", action="store_true", help="run on PostgreSQL")
     storage.add_argument(
