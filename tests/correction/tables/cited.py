@@ -104,7 +104,7 @@ PRESCRIBER_WITHOUT_DEA = (
     RightDifference(
         "NPI with another last name",
         r"prescriptions of REG-0003: \.report\.(summary\.prescribers|fills\[RENAMED1\]\.prescriber|prescribers\[\w+ BIRCH\])",
-        "An NPI identifies a prescriber only together with a similar last name (registration.md).",
+        "An NPI identifies a prescriber only together with a similar last name (history.md).",
     ),
 )
 
