@@ -7,7 +7,7 @@ A new fill with only that NPI may be the seller's or the buyer's, so it is rejec
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Mapping, Sequence, Set
 from typing import Final, NamedTuple
 
 from handlers.data_import.key_conflicts import FillRow
@@ -35,6 +35,18 @@ class _Rank(NamedTuple):
     is_of_row: bool
 
 
+class _OnFile(NamedTuple):
+    """What is stored under the numbers that the rows could belong to."""
+
+    fills: Mapping[FillId, dict[str, StoredFill]]
+    protected: Set[str]
+    """The earlier numbers that are a treatment program's."""
+    protected_now: Set[str]
+    """The same among the numbers that the rows name."""
+    protected_keys: Container[FillKey]
+    """Unlike ``fills``, this includes the records that an earlier release moved away from a protected number."""
+
+
 async def keep_former_numbers(
     tx: Transaction, rows: Sequence[FillRow], entries: Mapping[str, Dispenser], without_dea: Container[int]
 ) -> tuple[Sequence[FillRow], Sequence[RefusedRow]]:
@@ -49,50 +61,53 @@ async def keep_former_numbers(
     choices = {
         number: sorted({number, entry.numbers[0], *earlier_numbers[number]}) for number, entry in entries.items()
     }
-    keys = {_build_key(row.content, number) for row in affected for number in choices[row.content.dispenser]}
-    protected = await number_holders.find_treatment_numbers(tx, set().union(*earlier_numbers.values()))
-    fills = await number_holders.load_fills(tx, set(map(_identify_fill, keys)))
-    # Unlike ``fills``, this includes the records that an earlier release moved away from a protected number.
-    protected_keys = await dispensations.lock_last_versions(tx, {key for key in keys if key.dispenser in protected})
-
-    protected_now = await number_holders.find_treatment_numbers(tx, {row.content.dispenser for row in affected})
+    on_file = await _load_on_file(tx, affected, choices, set().union(*earlier_numbers.values()))
 
     renumbered = {}
     refused = {}
     for row in affected:
         content, entry = row.content, entries[row.content.dispenser]
-        ranks = {
-            number: _rank(content, number, entry, fills, protected, protected_keys)
-            for number in choices[content.dispenser]
-        }
+        ranks = {number: _rank(content, number, entry, on_file) for number in choices[content.dispenser]}
         best = max(ranks, key=ranks.__getitem__)
-        is_placed = ranks[best].has_same_fill or best in protected or best in protected_now or row.status == "void"
-        if row.position in without_dea and not is_placed and protected & earlier_numbers[content.dispenser]:
+        may_be_programs = row.position in without_dea and on_file.protected & earlier_numbers[content.dispenser]
+        if may_be_programs and _would_expose(row, best, ranks[best], on_file):
             refused[row.position] = RefusedRow(row=row.position, field=JSON_NAMES["PHA03"], text=_NEEDS_DEA)
             continue
         renumbered[row.position] = row._replace(content=content._replace(dispenser=best))
         # A later row of this batch may revise or void the fill under another number.
-        fills[_identify_fill(_build_key(content, best))][content.quantity] = StoredFill(
+        on_file.fills[_identify_fill(_build_key(content, best))][content.quantity] = StoredFill(
             content.quantity, row.status != "void", content.patient_last_name, content.patient_born_on, entry.dispenser
         )
     return [renumbered.get(row.position, row) for row in rows if row.position not in refused], list(refused.values())
 
 
-def _rank(
-    content: Content,
-    number: str,
-    entry: Dispenser,
-    fills: Mapping[FillId, Mapping[str, StoredFill]],
-    protected: Container[str],
-    protected_keys: Container[FillKey],
-) -> _Rank:
+async def _load_on_file(
+    tx: Transaction, rows: Sequence[FillRow], choices: Mapping[str, Sequence[str]], earlier_numbers: set[str]
+) -> _OnFile:
+    keys = {_build_key(row.content, number) for row in rows for number in choices[row.content.dispenser]}
+    protected = await number_holders.find_treatment_numbers(tx, earlier_numbers)
+    return _OnFile(
+        fills=await number_holders.load_fills(tx, set(map(_identify_fill, keys))),
+        protected=protected,
+        protected_keys=await dispensations.lock_last_versions(tx, {key for key in keys if key.dispenser in protected}),
+        protected_now=await number_holders.find_treatment_numbers(tx, {row.content.dispenser for row in rows}),
+    )
+
+
+def _would_expose(row: FillRow, number: str, rank: _Rank, on_file: _OnFile) -> bool:
+    """Return whether a row would add a new fill under a number that law enforcement can see."""
+    is_protected = number in on_file.protected or number in on_file.protected_now
+    return row.status != "void" and not rank.has_same_fill and not is_protected
+
+
+def _rank(content: Content, number: str, entry: Dispenser, on_file: _OnFile) -> _Rank:
     key = _build_key(content, number)
-    stored = fills.get(_identify_fill(key), {})
+    stored = on_file.fills.get(_identify_fill(key), {})
     own_quantities = {quantity for quantity, fill in stored.items() if fill.owner in ("", entry.dispenser)}
-    was_moved = key in protected_keys and content.quantity not in stored
+    was_moved = key in on_file.protected_keys and content.quantity not in stored
     is_of_row = number == content.dispenser
     return _Rank(
-        keeps_protection=number in protected and (is_of_row or was_moved or bool(own_quantities)),
+        keeps_protection=number in on_file.protected and (is_of_row or was_moved or bool(own_quantities)),
         has_same_key=content.quantity in own_quantities,
         has_same_fill=bool(own_quantities),
         is_of_row=is_of_row,

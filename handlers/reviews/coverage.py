@@ -54,30 +54,33 @@ def _list_variant_keys(person: Person, way: _Way) -> list[str]:
 
 
 async def _choose_keys(tx: Transaction, variants: Mapping[Person, list[str]], way: _Way) -> dict[Person, list[str]]:
-    unprojected = UnprojectedRecords(tx)
     # A review from elsewhere counts for a single variant with or without fills, so most imports need not look for any.
     keys_with_fills_max = 1 if way == "elsewhere" else 0
     undecided = {person: keys for person, keys in variants.items() if len(keys) > keys_with_fills_max}
+    unprojected = UnprojectedRecords(tx)
     if undecided:  # This comes first, because the projection may move on.
         await unprojected.read(person.born_on for person in undecided)
     birth_dates = {key: person.born_on for person, keys in variants.items() for key in keys}
     indexed_keys = await identities.select_indexed(tx, birth_dates) if birth_dates else set()
-    # The search index also has the keys whose fills were all voided or corrected.
-    keys_to_load = indexed_keys & {key for keys in undecided.values() for key in keys}
-    rows = await fills.load_newest_by_variant(tx, keys_to_load) if keys_to_load else ()
-    keys_with_fills = {patient_key(Person(*read_fill_patient(row))) for row in (*rows, *unprojected.rows)}
+    keys_with_fills = await _find_keys_with_fills(unprojected, indexed_keys & set().union(*undecided.values()))
+    return {
+        person: await _drop_kept_apart(tx, person, _select_counted(keys, keys_with_fills, way), indexed_keys)
+        for person, keys in variants.items()
+    }
 
-    chosen = {}
-    for person, keys in variants.items():
-        with_fills = [key for key in keys if key in keys_with_fills]
-        if not with_fills:
-            counted = keys
-        elif way == "elsewhere":
-            counted = with_fills if len(with_fills) == 1 else []
-        else:
-            counted = [key for key in keys if key not in with_fills]
-        chosen[person] = await _drop_kept_apart(tx, person, counted, indexed_keys)
-    return chosen
+
+async def _find_keys_with_fills(unprojected: UnprojectedRecords, indexed_keys: Set[str]) -> set[str]:
+    """Return the keys that have a fill now. The search index also has those whose fills were all voided or corrected."""
+    rows = await fills.load_newest_by_variant(unprojected.tx, indexed_keys) if indexed_keys else ()
+    return {patient_key(Person(*read_fill_patient(row))) for row in (*rows, *unprojected.rows)}
+
+
+def _select_counted(keys: list[str], keys_with_fills: Set[str], way: _Way) -> list[str]:
+    """Apply the first three rules of ``find_other_keys`` to one person's keys."""
+    with_fills = [key for key in keys if key in keys_with_fills]
+    if with_fills and way == "elsewhere":
+        return with_fills if len(with_fills) == 1 else []
+    return [key for key in keys if key not in with_fills]
 
 
 async def _drop_kept_apart(tx: Transaction, person: Person, keys: Sequence[str], indexed_keys: Set[str]) -> list[str]:

@@ -14,7 +14,7 @@ from messages.asap.dispensing import COMPOUND
 from messages.dispensation import DispensationRecordSubmitted
 from store.contract import Transaction
 from store.dispensing import submissions
-from store.dispensing.awaited_changes import Change, build_awaited_change
+from store.dispensing.awaited_changes import AwaitedChange, Change, build_awaited_change
 from store.dispensing.error_subjects import AwaitedFill
 from store.dispensing.order import MessageStamp
 from store.dispensing.submissions import OpenError, StoredRecord
@@ -36,11 +36,7 @@ async def open_errors(
     """
     if not errors:
         return
-    stored = await _load_by_prescription(context.tx, errors, numbers)
-    matching = {
-        key: [record for record in stored[error.prescription_number] if error.is_corrected_by(record.key)]
-        for key, error in {error.key: error for error in errors}.items()
-    }
+    matching = await _load_matching(context.tx, errors, numbers)
     on_record = dict.fromkeys(chain.from_iterable(matching.values()))
     goals = await find_goals(context.tx, errors, accepted, on_record, MessageStamp(created_at, context.seq))
     sent_quantities = defaultdict(list)
@@ -53,20 +49,14 @@ async def open_errors(
         records = matching[error.key]
         on_file = [record for record in records if record.reported_at <= created_at]
         goal = goals.get(error) or Goal(error.awaited.status, read_valid_values(error.text, error.invalid_fields))
-        status, wanted, replaced, is_gone = goal
-        known_quantities = chain((record.quantity for record in on_file), sent_quantities[error.key])
-        awaited = build_awaited_change(
-            status,
-            "" if is_gone else error.awaited.quantity,
-            active_quantities={record.quantity for record in on_file if record.state == "active"},
-            known_quantities=() if is_gone else known_quantities,
-        )
-        if not any(map(awaited.is_settled_by, _list_newer_changes(records, created_at))):
-            product_type = read_valid_values(error.text, invalid_fields=())("DSP07")
-            awaited = awaited._replace(is_compound=product_type == COMPOUND)
-            opened.append(error._replace(awaited=awaited, replaced=replaced))
-            if error.sent_under not in foreign_numbers:
-                fills.append((AwaitedFill(error.dispenser, error.prescription_number, error.filled_on), wanted))
+        awaited = _build_awaited(error, goal, on_file, sent_quantities[error.key])
+        is_corrected_already = any(map(awaited.is_settled_by, _list_newer_changes(records, created_at)))
+        if is_corrected_already:
+            continue
+        is_compound = read_valid_values(error.text, invalid_fields=())("DSP07") == COMPOUND
+        opened.append(error._replace(awaited=awaited._replace(is_compound=is_compound), replaced=goal.replaced))
+        if error.sent_under not in foreign_numbers:
+            fills.append((AwaitedFill(error.dispenser, error.prescription_number, error.filled_on), goal.record))
     await submissions.store_errors(
         context.tx,
         opened,
@@ -79,17 +69,32 @@ async def open_errors(
     await warn_reports(context, fills)
 
 
-async def _load_by_prescription(
+async def _load_matching(
     tx: Transaction, errors: Sequence[OpenError], numbers: Collection[str]
-) -> defaultdict[str, list[StoredRecord]]:
+) -> dict[tuple[str, ...], list[StoredRecord]]:
+    """Return the stored records that could be an error's correction, by the error's key."""
     prescriptions = set()
     for error in errors:
         for number in [error.dispenser] if error.dispenser else numbers:
             prescriptions.add((number, error.prescription_number))
-    records = defaultdict(list)
+    stored = defaultdict(list)
     for record in await submissions.load_stored_records(tx, prescriptions):
-        records[record.identity.prescription_number].append(record)
-    return records
+        stored[record.identity.prescription_number].append(record)
+    return {
+        key: [record for record in stored[error.prescription_number] if error.is_corrected_by(record.key)]
+        for key, error in {error.key: error for error in errors}.items()
+    }
+
+
+def _build_awaited(
+    error: OpenError, goal: Goal, on_file: Sequence[StoredRecord], sent_quantities: Iterable[str]
+) -> AwaitedChange:
+    """Return the change that ends an error. If its record should be gone, a record with any quantity can be that change."""
+    active = {record.quantity for record in on_file if record.state == "active"}
+    if goal.is_gone:
+        return build_awaited_change(goal.status, "", active_quantities=active, known_quantities=())
+    known = chain((record.quantity for record in on_file), sent_quantities)
+    return build_awaited_change(goal.status, error.awaited.quantity, active_quantities=active, known_quantities=known)
 
 
 def _list_newer_changes(records: Sequence[StoredRecord], created_at: str) -> list[Change]:

@@ -5,9 +5,10 @@ A correction may consist of a void and a new record. Either one alone would lose
 
 from __future__ import annotations
 
-from collections.abc import Container, Mapping, Sequence
+from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta
+from itertools import chain
 from typing import Final
 
 from handlers.context import AnyContext, HandlerContext
@@ -108,21 +109,19 @@ async def _report_conflicts(
     # A record may belong under one of its pharmacy's former numbers.
     relocated = await resolve_former_numbers(tx, submission.runs, registrations, is_from_form=True)
     targets_by_run = [relocated.get(index, run.contents) for index, run in enumerate(submission.runs)]
-    keys = {target.identity for targets in targets_by_run for target in targets if target is not None}
-    last_versions = await dispensations.lock_last_versions(tx, keys)
-    active_keys: set[RecordKey] = {key for key, version in last_versions.items() if version.is_active}
-    equivalents = await load_active_equivalents(tx, list(keys.difference(active_keys)))
-    active_keys.update(*equivalents.values())
+    active_keys, equivalents = await _load_active_records(tx, chain.from_iterable(targets_by_run))
 
     voided_keys = []
     for run, targets in zip(submission.runs, targets_by_run, strict=True):
         for sent, target, line in zip(run.contents, targets, run.lines, strict=True):
             key = None if target is None else _choose_key(target, equivalents[target.identity])
-            lacks_ingredients = sent.product_id.startswith(COMPOUND_ID_PREFIX) and not sent.ingredients
-            conflict = _NO_INGREDIENTS if lacks_ingredients else _find_conflict(run.status, key, active_keys)
-            is_replaced = run.status == "void" and has_new_record and conflict is None
-            if is_replaced and key is not None and await _is_void_outdated(tx, key, stamp):
-                conflict = OUTDATED
+            conflict = _find_conflict(sent, run.status, key, active_keys)
+            if conflict is None and run.status == "void" and key is not None:
+                if has_new_record and await _is_void_outdated(tx, key, stamp):
+                    conflict = OUTDATED
+                else:
+                    active_keys.discard(key)  # Its replacement may have the same key.
+                    voided_keys.append(key)
             if conflict:
                 errors.note(
                     conflict,
@@ -132,10 +131,18 @@ async def _report_conflicts(
                     fill_date=sent.filled_on,
                     fails=True,
                 )
-            elif run.status == "void" and key is not None:  # Its replacement may have the same key.
-                active_keys.discard(key)
-                voided_keys.append(key)
     return voided_keys
+
+
+async def _load_active_records(
+    tx: Transaction, targets: Iterable[Content | None]
+) -> tuple[set[RecordKey], Mapping[RecordKey, Mapping[RecordKey, EquivalentRecord]]]:
+    """Return the active keys that a file may mean, and the other spellings of each of its keys that is not active itself."""
+    keys = {target.identity for target in targets if target is not None}
+    last_versions = await dispensations.lock_last_versions(tx, keys)
+    active_keys: set[RecordKey] = {key for key, version in last_versions.items() if version.is_active}
+    equivalents = await load_active_equivalents(tx, list(keys.difference(active_keys)))
+    return active_keys.union(*equivalents.values()), equivalents
 
 
 async def _is_void_outdated(tx: Transaction, key: RecordKey, void: MessageStamp) -> bool:
@@ -155,8 +162,12 @@ def _choose_key(record: Content, equivalents: Mapping[RecordKey, EquivalentRecor
     return keys[0] if len(keys) == 1 else record.identity
 
 
-def _find_conflict(status: str, key: RecordKey | None, active_keys: Container[RecordKey]) -> Finding | None:
+def _find_conflict(
+    sent: Content, status: str, key: RecordKey | None, active_keys: Container[RecordKey]
+) -> Finding | None:
     """Return why a record cannot take effect. ``key`` is None if it belongs to another pharmacy."""
+    if sent.product_id.startswith(COMPOUND_ID_PREFIX) and not sent.ingredients:
+        return _NO_INGREDIENTS
     if key is None:
         return OTHER_OWNER
     if key in active_keys:

@@ -104,7 +104,6 @@ async def load_patient_fills(
         Refuse: The period has more than ``FILLS_MAX`` fills.
     """
     first_day = from_on.isoformat()
-    last_day = to_on.isoformat()
     lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
     lookback_start = date.fromisoformat(add_days(first_day, -lookback_days))
 
@@ -116,18 +115,9 @@ async def load_patient_fills(
     has_earlier = with_earlier and loaded is not None
     if loaded is None and with_earlier:  # There are too many records, so try the period alone.
         loaded = await _load_records(tx, patient_ids, born_on, from_on, to_on)
-    if loaded is None or sum(record.filled_on >= first_day for record, _ in loaded.records) > FILLS_MAX:
-        text = f"The search found more than {FILLS_MAX:,} fills. Please select a shorter date range."
-        raise Refuse("too_many_fills", text, field="period")
+    loaded = _check_size(loaded, first_day)
 
-    # Every recent record is kept, because a short period needs the same chain of refills as a year does.
-    # An older one is kept only if it may still count on the period's first day.
-    recent_start = add_days(last_day, -lookback_days)
-    relevant = [
-        (record, row)
-        for record, row in loaded.records
-        if record.filled_on >= recent_start or may_count(record, first_day, policy.alert_window_days)
-    ]
+    relevant = _select_relevant(loaded.records, first_day, add_days(to_on.isoformat(), -lookback_days), policy)
     owners = await number_holders.find_owners(tx, [record.key for record, _ in relevant])
     attributed = _drop_copies(await _attribute_prescribers(tx, relevant), owners)
     drug_data = await _load_drug_data(tx, relevant)
@@ -138,6 +128,28 @@ async def load_patient_fills(
         complete_to=loaded.complete_to,
         earlier=[fill for fill in dispensed if fill.record.filled_on < first_day] if has_earlier else None,
     )
+
+
+def _check_size(loaded: _LoadedRecords | None, first_day: str) -> _LoadedRecords:
+    """Return the records, unless they were too many to load, or the period has too many to show."""
+    if loaded is None or sum(record.filled_on >= first_day for record, _ in loaded.records) > FILLS_MAX:
+        text = f"The search found more than {FILLS_MAX:,} fills. Please select a shorter date range."
+        raise Refuse("too_many_fills", text, field="period")
+    return loaded
+
+
+def _select_relevant(
+    records: Iterable[RecordAndRow], first_day: str, recent_start: str, policy: Policy
+) -> list[RecordAndRow]:
+    """Keep every recent record, because a short period needs the same chain of refills as a year does.
+
+    An older one is kept only if it may still count on the period's first day.
+    """
+    return [
+        (record, row)
+        for record, row in records
+        if record.filled_on >= recent_start or may_count(record, first_day, policy.alert_window_days)
+    ]
 
 
 def _select_records(rows: Iterable[Row], from_on: date, to_on: date) -> _LoadedRecords:
