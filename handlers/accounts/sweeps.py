@@ -13,12 +13,12 @@ from handlers.accounts.passwords import warn_of_expiring_password
 from handlers.accounts.rosters import follow_up_rosters
 from handlers.accounts.suspensions import CALENDAR_ACTOR, end_suspension
 from handlers.context import Context
-from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
-from handlers.sweeps import CleanupSweep, change, daily, every
+from handlers.program.schedule import DAILY_TIMES
+from handlers.sweeps import CleanupSweep, change, scheduled
 from store.accounts import accounts, entry_links, logins, reset_links, sessions, suspensions
 
 
-@daily(DAILY_TIMES["password_expiry"])
+@scheduled
 async def password_expiry(context: Context) -> AsyncIterator[None]:
     """Remind users daily before their password expires, and notify them once after it has expired (rules 33, 35)."""
     today = context.today
@@ -41,7 +41,7 @@ async def password_expiry(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@daily(DAILY_TIMES["suspensions_ended"])
+@scheduled
 async def suspensions_ended(context: Context) -> AsyncIterator[None]:
     """Lift temporary suspensions that have reached their end date (rule 20)."""
     queued_ids = set[str]()
@@ -60,7 +60,7 @@ async def _end_expired_suspensions(context: Context, account_id: str) -> None:
         await end_suspension(context, account, cause, "Your temporary suspension has ended.", actor=CALENDAR_ACTOR)
 
 
-@daily(DAILY_TIMES["credential_expiry"], catches_up=True)
+@scheduled
 async def credential_expiry(context: Context) -> AsyncIterator[None]:
     """Warn users whose credentials will expire soon, and suspend accounts with an expired credential (rule 21)."""
     # Suspensions end last, so that an account whose role needs another credential instead is not reinstated in between.
@@ -69,21 +69,21 @@ async def credential_expiry(context: Context) -> AsyncIterator[None]:
             yield
 
 
-@every(minutes=INTERVAL_MINUTES["license_lists"])
+@scheduled
 async def license_lists(context: Context) -> AsyncIterator[None]:
     """Apply or hold the suspensions of a license list that arrived as messages, or whose import was interrupted (rule 21)."""
     async for _ in judge_pending_rows(context):
         yield
 
 
-@daily(DAILY_TIMES["delegate_roster"])
+@scheduled
 async def delegate_roster(context: Context) -> AsyncIterator[None]:
     """Ask supervisors to confirm their delegates every 180 days, and list those who ignore three reminders (rule 23)."""
     async for _ in follow_up_rosters(context):
         yield
 
 
-@daily(DAILY_TIMES["factor_seeds"])
+@scheduled
 async def factor_seeds(context: Context) -> AsyncIterator[None]:
     """Re-encrypt MFA secrets with the newest sealing key (rule 122)."""
     async for _ in encrypt_to_newest_key(context):

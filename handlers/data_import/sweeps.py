@@ -10,13 +10,12 @@ from functools import partial
 
 from handlers.context import Context
 from handlers.data_import.invitations import load_todays_invitees, send_invitation
-from handlers.program.schedule import DAILY_TIMES
-from handlers.sweeps import change, daily
+from handlers.sweeps import change, scheduled
 from store.data_import.invitations import page_queue, remove_if_needless
 
 
 # The staff has requested these emails, so they are sent even before the program's first day of operation.
-@daily(DAILY_TIMES["invitations"], is_for_staff=True)
+@scheduled
 async def invitations(context: Context) -> AsyncIterator[None]:
     """Send the next batch of invitations to imported users, once `pmp import invite` has been run (rule 130)."""
     invitees = await load_todays_invitees(context)

@@ -27,14 +27,13 @@ from handlers.dispensing.feedback.waiting_reports import name_earlier_patients
 from handlers.dispensing.registry.contact_access import ContactAdvice
 from handlers.dispensing.registry.exemption_marks import update_exemption_marks
 from handlers.dispensing.registry.treatment_marks import update_treatment_marks
-from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.secrets.held_messages import load_held_submissions
-from handlers.sweeps import change, daily, every, skipping_failure
+from handlers.sweeps import change, scheduled, skipping_failure
 from store.dispensing import dispensers, unauthorized_submissions
 from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 
 
-@daily(DAILY_TIMES["error_reminders"])
+@scheduled
 async def error_reminders(context: Context) -> AsyncIterator[None]:
     """Send daily reminders about uncorrected errors for one week, in a single email per address (rule 47)."""
     errors_by_address = await group_errors_by_recipient(context)
@@ -46,7 +45,7 @@ async def error_reminders(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@daily(DAILY_TIMES["exemption_marks"])
+@scheduled
 async def exemption_marks(context: Context) -> AsyncIterator[None]:
     """Update the mark "exempt" of stored records after an exemption was declared, or its end was moved (rule 43)."""
     async for _ in update_exemption_marks(context):
@@ -55,7 +54,7 @@ async def exemption_marks(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@every(minutes=INTERVAL_MINUTES["treatment_marks"], is_slow=True)
+@scheduled
 async def treatment_marks(context: Context) -> AsyncIterator[None]:
     """Update the stored records of a dispenser that has become a treatment program, or is not one after all (rule 43).
 
@@ -67,7 +66,7 @@ async def treatment_marks(context: Context) -> AsyncIterator[None]:
         yield
 
 
-@daily(DAILY_TIMES["overdue_dispensers"])
+@scheduled
 async def overdue_dispensers(context: Context) -> AsyncIterator[None]:
     """Remind dispensers of their missing days: three times at first, and then weekly while more go missing (rule 42)."""
     rejections = await unauthorized_submissions.list_open(context.tx, context.today)

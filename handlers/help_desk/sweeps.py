@@ -9,15 +9,14 @@ from functools import partial
 from handlers.context import Context
 from handlers.help_desk.states import category_name
 from handlers.program.dates import format_local_datetime
-from handlers.program.schedule import INTERVAL_MINUTES
 from handlers.rights.administrators import list_administrator_addresses, list_on_call_addresses
 from handlers.rights.conduct_cases import open_automatic_case
-from handlers.sweeps import change, every
+from handlers.sweeps import change, scheduled
 from store.help_desk.ticket_targets import TargetNotice, iter_due_notifications, mark_notified
 from store.messaging import dead_letters
 
 
-@every(minutes=INTERVAL_MINUTES["authorisation_failures"], is_for_staff=True)
+@scheduled
 async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     """Open a complaint if a sender repeatedly sends messages that it is not authorized to send (rules 25, 61)."""
     since = context.policy.day_begins(context.today)
@@ -36,7 +35,7 @@ async def authorisation_failures(context: Context) -> AsyncIterator[None]:
     yield
 
 
-@every(minutes=INTERVAL_MINUTES["ticket_targets"], is_for_staff=True)
+@scheduled
 async def ticket_targets(context: Context) -> AsyncIterator[None]:
     """Notify administrators when a critical or high ticket's deadline is near or missed, and on-call staff if it is critical."""
     async for page in iter_due_notifications(context.tx, context.now):

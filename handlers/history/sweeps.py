@@ -8,14 +8,13 @@ from functools import partial
 from handlers.context import Context
 from handlers.history.searches.reminders import explain_lost_purpose, find_reminder_day, is_report_retrievable
 from handlers.program.dates import format_local_datetime
-from handlers.program.schedule import DAILY_TIMES
-from handlers.sweeps import change, daily, skipping_failure
+from handlers.sweeps import change, scheduled, skipping_failure
 from store.accounts import accounts
 from store.history import requests
 from store.history.requests import Request
 
 
-@daily(DAILY_TIMES["history_expiry"])
+@scheduled
 async def history_expiry(context: Context) -> AsyncIterator[None]:
     """Remind investigators of approved reports, expire those not retrieved in time, and close requests whose case is closed."""
     for task in (_expire_uncollected, _remind_of_approved, _close_pointless):

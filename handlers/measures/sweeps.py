@@ -11,9 +11,8 @@ from handlers.measures.counting import measure
 from handlers.measures.publishing import publish, shown_quarters
 from handlers.measures.quarters import Quarter
 from handlers.measures.results import Figures, NotMeasurable
-from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.reviews.rule_start import find_first_counted_day
-from handlers.sweeps import change, daily, every
+from handlers.sweeps import change, scheduled
 from messages.lists.figures import ListedQuarter
 from store.measures import figures
 
@@ -22,7 +21,7 @@ _MAILING_DAY: Final = 15  # pharmacies have had two weeks to report and correct 
 _CAVEAT: Final = "These statistics may not include PMP reviews completed in the program's previous system."
 
 
-@every(minutes=INTERVAL_MINUTES["quarter_figures"], is_for_staff=True, is_slow=True)
+@scheduled
 async def quarter_figures(context: Context) -> AsyncIterator[None]:
     """Compute one quarter for the Statistics page, if the setting `figures_page` is on (rule 128)."""
     quarter = await _find_due_quarter(context) if context.policy.figures_page else None
@@ -52,7 +51,7 @@ async def _find_due_quarter(context: Context) -> Quarter | None:
     return None
 
 
-@daily(DAILY_TIMES["prescriber_figures"])
+@scheduled
 async def prescriber_figures(context: Context) -> AsyncIterator[None]:
     """Email prescribers their statistics on the 15th day after each quarter, if the setting `figures_email` is on (rule 128).
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Mapping
 
 from handlers.context import Context
-from handlers.program.schedule import DAILY_TIMES
 from handlers.reviews._clinical_alert_emails import email_new_alerts
 from handlers.reviews.reminders import (
     build_reminder_variables,
@@ -21,14 +20,14 @@ from handlers.reviews.reminders import (
     list_triggering_due_dates,
     page_prescribers,
 )
-from handlers.sweeps import daily
+from handlers.sweeps import scheduled
 from store.operations import sweep_runs
 from store.reviews import due_reviews
 from store.reviews.due_reviews import ReviewCounts
 from store.reviews.reviews import Prescriber
 
 
-@daily(DAILY_TIMES["review_due"], catches_up=True)
+@scheduled
 async def review_due(context: Context) -> AsyncIterator[None]:
     """Remind prescribers of due and overdue PMP reviews, on Mondays and on each day when a review is due (rule 55).
 
@@ -76,7 +75,7 @@ def _send_reminder(context: Context, prescriber: Prescriber, counts: ReviewCount
     )
 
 
-@daily(DAILY_TIMES["clinical_alerts"], catches_up=True)
+@scheduled
 async def clinical_alerts(context: Context) -> AsyncIterator[None]:
     """Email prescribers the number of their new clinical alerts (rule 29).
 

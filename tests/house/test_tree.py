@@ -9,9 +9,7 @@ from importlib import resources
 import pytest
 
 from frontends.cli import main
-from handlers.program.schedule import DAILY_TIMES, INTERVAL_MINUTES
 from handlers.registry import handlers
-from handlers.sweeps import IntervalSweep, sweeps
 from messages.message import kinds
 from notifier.catalog import load_catalog
 from store.statements import migrations, statements
@@ -19,27 +17,15 @@ from tests.helpers.repository import FLOORS, ROOT, committed
 from workers.infrastructure.logs import ALLOWED
 
 
-def test_every_kind_has_a_handler_and_every_sweep_its_hour() -> None:
+def test_every_kind_has_a_handler() -> None:
     """The registries pair by name and refuse to start when one is missing."""
     assert set(handlers()) == set(kinds())
-    assert sweeps()
 
 
 def test_the_command_prints_the_version_of_the_package(capsys) -> None:
     assert main(["--version"]) == 0
     version = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]["version"]
     assert capsys.readouterr().out == f"{version}\n", "Update the version in frontends/cli/__init__.py."
-
-
-def test_the_schedule_for_health_checks_has_the_time_of_every_sweep() -> None:
-    daily_times, interval_minutes = {}, {}
-    for name, sweep in sweeps().items():
-        if isinstance(sweep, IntervalSweep):
-            interval_minutes[name] = sweep.every.total_seconds() / 60
-        else:
-            daily_times[name] = f"{sweep.at:%H:%M}"
-    assert daily_times == DAILY_TIMES
-    assert interval_minutes == INTERVAL_MINUTES
 
 
 def test_every_notice_that_is_staged_has_a_template() -> None:

@@ -10,7 +10,7 @@ from typing import Final, TypeVar
 
 from handlers.context import Context, ProgramSettings
 from handlers.operations.alert_keys import name_job_component
-from handlers.program.schedule import get_job
+from handlers.program.schedule import JOBS_WITH_DECISION_LOCK
 from handlers.sweeps import AnySweep, CleanupSweep, IntervalSweep, Sweep, run_in_pages
 from messages.errors import StoreTooSlow, StoreUnusable, Transient
 from store.contract import Store, Transaction
@@ -45,7 +45,7 @@ class RunContext:
 
     async def write_step(self, tx: Transaction, sweep: Sweep | IntervalSweep, on: date, step: Step) -> int:
         """Write a step, and add it to the audit trail. Return the number of new notifications."""
-        if step.changes and get_job(sweep.name).takes_decision_lock:
+        if step.changes and sweep.name in JOBS_WITH_DECISION_LOCK:
             await decisions.lock(tx)
         now = self.clock()
         audit_key = self.programme.audit_keys.first

@@ -11,7 +11,7 @@ from pydantic_core import to_json
 
 from frontends.cli.output import print_line, print_wrapped
 from handlers.program.dates import format_count
-from handlers.program.schedule import get_job
+from handlers.program.schedule import JOBS
 from handlers.secrets.links import hide_link_secrets
 from handlers.sweeps import AnySweep
 from messages.errors import PmpError
@@ -90,7 +90,7 @@ async def _render_all(scheduler: Scheduler, renderer: Renderer, emails: list[Job
 async def _list_cautions(scheduler: Scheduler, job: AnySweep, day: date) -> list[str]:
     cautions = []
     days_ahead = (day - scheduler.programme.policy.local_date(scheduler.clock())).days
-    if days_ahead > 1 and get_job(job.name).builds_on_earlier_runs:
+    if days_ahead > 1 and JOBS[job.name].builds_on_earlier_runs:
         cautions.append(
             "This job's preview is reliable only through tomorrow, because it ignores the runs in between. "
             "It may omit emails, or show some that will be sent on another day or not at all."
@@ -99,7 +99,7 @@ async def _list_cautions(scheduler: Scheduler, job: AnySweep, day: date) -> list
         cautions.append("This assumes that the stored data does not change until then.")
     if await scheduler.store.read(lambda tx: sweep_runs.has_run(tx, job.name, day)):
         cautions.append("The job has already run for this date, so it will not send an email that is not queued.")
-    if get_job(job.name).reads_projection and not await _wait_for_projection(scheduler):
+    if JOBS[job.name].reads_projection and not await _wait_for_projection(scheduler):
         cautions.append("Some records are still awaiting projection, so emails may be missing. See `pmp status`.")
     return cautions
 

@@ -8,8 +8,6 @@ from datetime import timedelta
 import pytest
 
 from handlers.operations.status_snapshot import take_snapshot
-from handlers.program.schedule import JOBS_AWAITING_WORKERS, PER_PERSON_JOBS
-from handlers.sweeps import sweeps
 from messages.codec import encode
 from messages.credential import CredentialChanged
 from messages.envelope import Envelope
@@ -51,10 +49,6 @@ async def run_jobs(bench):
 
 async def list_ticket_warnings(bench):
     return await rows(bench.store, "SELECT name, facts FROM outbox WHERE name LIKE 'ticket.target%'")
-
-
-def test_the_schedule_names_only_jobs_that_exist():
-    assert sweeps().keys() >= JOBS_AWAITING_WORKERS | PER_PERSON_JOBS
 
 
 async def test_a_renewal_that_waited_prevents_the_suspension_and_a_missing_one_does_not(bench):

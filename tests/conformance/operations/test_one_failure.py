@@ -2,6 +2,7 @@
 
 from collections import Counter
 from dataclasses import replace
+from functools import partial
 
 import pytest
 
@@ -14,18 +15,6 @@ from store.operations import failures
 from tests.helpers.databases import rows
 from tests.helpers.work_for_sweeps import NOW, PROGRAMME, TODAY, fill
 from workers.scheduler.scheduler import Scheduler
-
-JOBS_THAT_SKIP_NO_CHANGE = {
-    "It only sends emails.": "error_reminders password_expiry review_due",
-    "It deletes rows by the page.": "login_traces retention",
-    "It stores one result for everybody.": "access_check administrators_digest prescriber_figures quarter_figures",
-    "Its last change declares that all of a dispenser's records are done.": "exemption_marks treatment_marks",
-}
-
-
-def test_each_job_has_a_row_and_skips_a_failing_change_or_has_a_reason():
-    assert JOBS.keys() == sweeps().keys()
-    assert sorted([*PER_PERSON_JOBS, *" ".join(JOBS_THAT_SKIP_NO_CHANGE.values()).split()]) == sorted(JOBS)
 
 
 async def run_job(store, sweep):
@@ -64,8 +53,22 @@ async def test_the_other_changes_are_made_if_the_first_one_fails(store, job, mon
             yield
 
     assert await run_job(store, replace(sweeps()[job], run=run))
-    assert made
+    assert made, f"Give {job} two changes to make, by adding rows in tests/helpers/work_for_sweeps.py."
     assert made == set(range(1, len(planned)))
+
+
+@pytest.mark.long
+async def test_a_job_that_declares_no_changes_plans_none(store):
+    await fill(store, 40)
+
+    async def plan_changes(tx, job):
+        context = ReadingContext(tx=tx, programme=PROGRAMME, now=NOW)
+        async for _ in sweeps()[job].run(context):
+            pass
+        return context.changes
+
+    for job in (name for name, row in JOBS.items() if row.changes == "nothing"):
+        assert not await store.read(partial(plan_changes, job=job)), f"Correct `changes` of {job} in JOBS."
 
 
 @pytest.mark.parametrize(
