@@ -3,7 +3,7 @@
 A reminder waits in the outbox until 6:30 AM, and for as long as the mail server or the quota delays it. Its reader may act in the
 meantime. The relay therefore calls the reminder's check, which updates the template variables or withholds the email.
 
-Every email of a scheduled job needs either ``@reminder`` or ``exempt_from_check``. The tests enforce that.
+Every email of a scheduled job needs ``@reminder``, unless ``tests/helpers/declared.py`` says why it cannot become outdated.
 """
 
 from __future__ import annotations
@@ -88,7 +88,6 @@ class ReminderType(NamedTuple):
 
 
 _declared: dict[str, ReminderType] = {}
-_exemptions: dict[str, str] = {}
 
 
 def _list_days(email: QueuedEmail) -> Sequence[str]:
@@ -122,19 +121,8 @@ def reminder(
     return register
 
 
-def exempt_from_check(*templates: str, because: str) -> None:
-    """State why these emails of a scheduled job are still worth sending, however long they have waited."""
-    _exemptions.update(dict.fromkeys(templates, because))
-
-
 @cache
 def reminder_types() -> Mapping[str, ReminderType]:
     """Return the declarations of all reminders, by template."""
     list(feature_modules("reminders"))  # Importing each feature's ``reminders.py`` registers its checks.
     return _declared
-
-
-def exempt_templates() -> Mapping[str, str]:
-    """Return the reason of each exemption, by template."""
-    reminder_types()
-    return _exemptions

@@ -19,9 +19,6 @@ from messages.asap.severities import CHECKS
 from messages.errors import Misconfigured
 from messages.message import collect_declared, kinds
 
-GENERAL_TOPICS = frozenset({"request", "message", "field", "processing"})
-"""The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
-
 _OPTIONAL_DETAIL = re.compile(r" \(\{\w+\}\)|: \{found\}")
 """A placeholder in parentheses or after a colon. The sentence is complete without it."""
 _PLACEHOLDER_WITH_PREVIOUS_WORD = re.compile(r"(\w+ )?\{\w+\}")

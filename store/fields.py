@@ -70,16 +70,8 @@ def _find_attribute(name: str, objects: tuple[object, ...]) -> Any:
     raise TypeError(f"No object has the field {name}.")
 
 
-def build_from_row(kind: type[T] | None = None, row: Row | None = None, /, **more: Any) -> T:
-    """Return an object of the dataclass ``kind``. Fields that are not in ``more`` are columns of the row.
-
-    ``kind`` and ``row`` may also be passed by keyword. They are declared as positional so that ``more`` can set a
-    field with one of these names.
-    """
-    if kind is None:
-        kind = more.pop("kind")
-    if row is None:
-        row = more.pop("row")
+def build_from_row(kind: type[T], row: Row, /, **more: Any) -> T:
+    """Return an object of the dataclass ``kind``. Fields that are not in ``more`` are columns of the row."""
     column_values = {name: reader(row[name]) for name, reader in _list_column_readers(kind) if name not in more}  # type: ignore[arg-type]
     return kind(**column_values, **more)
 

@@ -14,20 +14,9 @@ from pydantic import JsonValue
 from handlers.accounts import access_emails
 from handlers.accounts.validity import ACTIVE_STATUSES, compute_expiration_date, describe_license_list
 from handlers.program.policy import Policy
-from handlers.reminders import (
-    AWAITS_OTHER_RELAY,
-    DAY,
-    NO_LONGER_TRUE,
-    QueuedEmail,
-    Variables,
-    Withhold,
-    exempt_from_check,
-    reminder,
-)
+from handlers.reminders import AWAITS_OTHER_RELAY, DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, reminder
 from store.accounts import accounts, credentials, delegates
 from store.contract import Transaction
-
-exempt_from_check("delegate.link_decided", "account.change_decided", because="It reports a decision, which stays true.")
 
 
 @reminder("account.password_expiring")

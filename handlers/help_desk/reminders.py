@@ -2,16 +2,9 @@
 
 from __future__ import annotations
 
-from handlers.reminders import QueuedEmail, Variables, Withhold, exempt_from_check, reminder
+from handlers.reminders import QueuedEmail, Variables, Withhold, reminder
 from handlers.rights.conduct_cases import lacks_reviewer
 from store.help_desk import ticket_targets
-
-exempt_from_check(
-    "ticket.target_missed", because="Administrators learn of a missed deadline even if staff have acted since."
-)
-exempt_from_check(
-    "conduct.reported", because="Administrators learn of every complaint, even if one of them has closed it."
-)
 
 
 @reminder("ticket.target_warning", key=r"(?P<owner>[^:]+):(?P<period>\d+):(?P<what>\w+):.+")

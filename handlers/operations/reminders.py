@@ -6,22 +6,7 @@ from handlers.digest import Section, sections
 from handlers.operations._daily_digest import load_email_context
 from handlers.operations._daily_email import build_ticket_list
 from handlers.operations.highlights import highlight_rows, load_listings
-from handlers.reminders import (
-    DAY_AND_ADDRESS,
-    NO_LONGER_TRUE,
-    QueuedEmail,
-    Variables,
-    Withhold,
-    exempt_from_check,
-    reminder,
-)
-
-exempt_from_check(
-    "administrators.digest", because="It is the dated record of one morning, and no later email repeats its news."
-)
-exempt_from_check(
-    "administrators.need", because="It is withheld by `store/messaging/alert_order.py` once its alert has ended."
-)
+from handlers.reminders import DAY_AND_ADDRESS, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, reminder
 
 
 @reminder("ticket.awaiting", key=DAY_AND_ADDRESS)

@@ -9,12 +9,10 @@ from pydantic import JsonValue
 from handlers.registration.change_requests import describe_missing_items, load_missing_items
 from handlers.registration.states import PENDING_STATES, list_applicant_tasks
 from handlers.registration.transitions import load_progress
-from handlers.reminders import DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, exempt_from_check, reminder
+from handlers.reminders import DAY, NO_LONGER_TRUE, QueuedEmail, Variables, Withhold, reminder
 from store.accounts import accounts, change_requests, credentials, csp_invitations, delegates, license_holds
 from store.contract import Transaction
 from store.registration import registrations
-
-exempt_from_check("registration.expired", because="It reports an expiration, which stays true.")
 
 
 def _list_reminder_days(email: QueuedEmail) -> Sequence[str]:

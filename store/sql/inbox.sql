@@ -56,9 +56,5 @@ ON CONFLICT (sender, message_id) DO UPDATE SET count = excluded.count WHERE atte
 -- The message has an outcome, so its attempts no longer matter.
 DELETE FROM attempts WHERE sender = :sender AND message_id = :message_id
 
--- name: counts
--- How many messages are in each state, and the time of the oldest. It reads the whole table, so only tests use it.
-SELECT state, count(*) AS number, min(received_at) AS oldest_at FROM inbox GROUP BY state ORDER BY state
-
 -- name: last_before_upgrade
 SELECT last_seq FROM earlier_messages ORDER BY last_seq DESC LIMIT 1

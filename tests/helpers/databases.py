@@ -106,3 +106,8 @@ async def change(store: Store, statement: str) -> None:
     else:
         assert isinstance(store, SqliteStore)
         await store._writer.execute_fetchall(statement)
+
+
+async def count_inbox(tx):
+    """Return the number of messages in each state."""
+    return {row["state"]: row["number"] for row in await tx.rows("overview.inbox_counts", after=0, limit=10**9)}

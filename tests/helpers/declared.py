@@ -16,12 +16,24 @@ from frontends.http_api.specifications import build_event_schema, result_type, s
 from handlers import registry
 from handlers.context import Context
 from handlers.outcomes import Done, Refuse
-from handlers.reminders import exempt_templates, reminder_types
+from handlers.reminders import reminder_types
 from messages import answer_sealing as sealing
 from messages.errors import Permanent
 from messages.events import SWEEP_EVENTS, _declared_by, events
 from messages.message import collect_declared, kinds
 from messages.problems import problems
+
+UNCHECKED_EMAILS = {
+    "account.change_decided": "It reports a decision, which stays true.",
+    "administrators.digest": "It is the dated record of one morning, and no later email repeats its news.",
+    "administrators.need": "It is withheld by `store/messaging/alert_order.py` once its alert has ended.",
+    "conduct.reported": "Administrators learn of every complaint, even if one of them has closed it.",
+    "delegate.link_decided": "It reports a decision, which stays true.",
+    "registration.expired": "It reports an expiration, which stays true.",
+    "review.quarter_figures": "It describes a quarter that has ended, and asks for nothing.",
+    "ticket.target_missed": "Administrators learn of a missed deadline even if staff have acted since.",
+}
+"""The emails of scheduled jobs that are still worth sending, however long they have waited."""
 
 undeclared: set[str] = set()
 """What the running test must fail for. Raising would not do: a worker takes an exception for a failed attempt."""
@@ -127,7 +139,7 @@ def check_code(kind, code):
 def check_event(kind, event, facts):
     """Check an event of the handler of a kind, or of a sweep if there is no kind."""
     if kind is None and event not in SWEEP_EVENTS:
-        undeclared.add(f"A sweep sent the event {event}. Add it to OF_SWEEPS in messages/events.py.")
+        undeclared.add(f"A sweep sent the event {event}. Add it to SWEEP_EVENTS in messages/events.py.")
     elif kind is not None and event not in events_of(kind):
         undeclared.add(f"{kind} sent the event {event}. Add it to `events` of {place_of(kind)}.")
     elif event in events():
@@ -147,8 +159,11 @@ def _is_in_job(caller):
 
 def check_job_email(template, key):
     declared = reminder_types().get(template)
-    if declared is None and template not in exempt_templates():
-        undeclared.add(f"A job sent {template}. Give it @reminder or exempt_from_check in its feature's reminders.py.")
+    if declared is None and template not in UNCHECKED_EMAILS:
+        undeclared.add(
+            f"A job sent {template}. Give it a check with @reminder in its feature's reminders.py, "
+            "or say in UNCHECKED_EMAILS in tests/helpers/declared.py why it cannot become outdated."
+        )
     elif declared is not None and not declared.key_pattern.fullmatch(key):
         undeclared.add(
             f"A job sent {template} with the key {key}, which its @reminder does not match, so it is unchecked."

@@ -16,12 +16,14 @@ from messages import errors
 from messages.answer_sealing import make_key, seal
 from messages.events import SWEEP_EVENTS, events
 from messages.message import codes, collect_declared, kinds, publishes
-from messages.problems import GENERAL_TOPICS, list_refusal_codes, problems
+from messages.problems import list_refusal_codes, problems
 from messages.ticket import TicketClosed, TicketOpened
 from tests.helpers.declared import check_event, check_outcome, events_of, place_of, undeclared, watched
 from tests.helpers.help_desk import opened
 from tests.unit.handlers.bench import NOW, open_bench
 
+GENERAL_TOPICS = {"request", "message", "field", "processing"}
+"""The topics of the codes that any message can get, because the HTTP API or the worker produces them."""
 TICKET = {"ticket_id": "T-1", "number": "T2026-000001", "category": "low", "state": "open"}
 
 

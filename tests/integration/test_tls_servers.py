@@ -10,6 +10,7 @@ import asyncpg
 import pytest
 
 from messages.errors import Misconfigured
+from tests.helpers.databases import count_inbox
 from tests.helpers.mail_sink import certificate
 from workers.broker.connection import refuse_wrong_login
 from workers.broker.management import Management
@@ -56,7 +57,7 @@ async def test_rule_63_postgresql_proves_its_name(
         await store.migrate()
     monkeypatch.setenv("SSL_CERT_FILE", str(authority))  # the system's certificates, for this process
     async with open_store(load_settings(store=asked)) as store:
-        assert await store.read(lambda tx: tx.rows("inbox.counts")) == []
+        assert await store.read(count_inbox) == {}
 
 
 async def test_rule_63_a_postgresql_without_tls_gets_no_login(fresh_postgres_url: str) -> None:

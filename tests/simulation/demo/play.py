@@ -15,6 +15,7 @@ from frontends.local.up import prepare_site
 from messages.ticket import TicketAnswered
 from notifier.folder import read_folder
 from store.contract import Store, Transaction
+from tests.helpers.databases import count_inbox
 from tests.helpers.every_row import every_row
 from tests.simulation.checks import Check
 from tests.simulation.demo.day import DOCTORS_TICKET, FILES_AT, Day, tell_day
@@ -170,7 +171,7 @@ class _Demo:
 
 
 async def _progress(tx: Transaction) -> tuple[dict[str, int], bool]:
-    states = {str(row["state"]): int(row["number"]) for row in await tx.rows("inbox.counts")}
+    states = await count_inbox(tx)
     return states, not any(row["state"] in OPEN for row in await tx.rows("overview.outbox", limit=1, now=""))
 
 

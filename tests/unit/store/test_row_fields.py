@@ -31,10 +31,5 @@ class Credential:
     number: str
 
 
-def test_read_takes_the_class_and_the_row_by_keyword():
-    assert build_from_row(kind=Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
-    assert build_from_row(Credential, row={"kind": "dea", "number": "1"}) == Credential("dea", "1")
-
-
 def test_read_can_set_a_field_that_is_named_kind():
     assert build_from_row(Credential, {"number": "1"}, kind="csp") == Credential("csp", "1")

@@ -16,13 +16,13 @@ from messages.errors import Misconfigured, StoreAway, StoreFull, StoreUnusable
 from store.contract import Transaction, is_postgres
 from store.engines.postgres import open_postgres
 from store.engines.sqlite import open_sqlite
-from tests.helpers.databases import sqlite_store
+from tests.helpers.databases import count_inbox, sqlite_store
 from tests.helpers.postgres import Database
 from tests.helpers.site import locked
 
 
 async def _count(tx: Transaction) -> int:
-    return sum(row["number"] for row in await tx.rows("inbox.counts"))
+    return sum((await count_inbox(tx)).values())
 
 
 @pytest.mark.long
