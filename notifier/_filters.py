@@ -32,6 +32,11 @@ def is_quotable(reference: str) -> bool:
     return _RANDOM_ID.fullmatch(reference) is None
 
 
+def is_listing_identity_form(documents: Sequence[str]) -> bool:
+    """Return whether the wanted documents include the identity form. Queued emails spell the rest of its name in two ways."""
+    return any("Notarized" in document for document in documents)
+
+
 def short_id(reference: str) -> str:
     """Return an id with only the beginning of its random part."""
     return _RANDOM_ID.sub(r"\1", reference)
@@ -58,4 +63,7 @@ FILTERS: Final[Mapping[str, Callable[..., str]]] = {
     "short_id": short_id,
     "without_weekday": without_weekday,
 }
-TESTS: Final[Mapping[str, Callable[..., bool]]] = {"quotable": is_quotable}
+TESTS: Final[Mapping[str, Callable[..., bool]]] = {
+    "listing_identity_form": is_listing_identity_form,
+    "quotable": is_quotable,
+}

@@ -19,6 +19,7 @@ import jinja2.meta
 import jinja2.nodes
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
+from messages.asap.validation_errors import HOW_TO_CORRECT
 from messages.errors import Malformed, Misconfigured
 from messages.files.text import decode_file
 from notifier._filters import FILTERS, TESTS
@@ -55,7 +56,9 @@ class Composer:
         self._text_environment = _create_environment(loader, is_html=False)
         self._html_environment = _create_environment(loader, is_html=True)
         for environment in (self._text_environment, self._html_environment):
-            environment.globals.update(programme, page=page, rows_shown=ROWS_SHOWN, styles=mail_styles())
+            environment.globals.update(
+                programme, page=page, rows_shown=ROWS_SHOWN, how_to_correct=HOW_TO_CORRECT, styles=mail_styles()
+            )
             environment.filters.update(FILTERS)
             environment.tests.update(TESTS)
 

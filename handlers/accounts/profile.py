@@ -6,6 +6,7 @@ from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.registry import handles
+from handlers.rights.patients import build_roster_rule
 from handlers.rights.users import lock_account
 from messages.account import (
     AccountEligibilityKept,
@@ -105,8 +106,4 @@ async def _keep_if_delisted(context: Context, account: Account) -> bool:
     """End the task about a user who is not on the agency's list. Return False if there is none."""
     if not account.is_open:  # A closed account's address may be another account's now.
         return False
-    listed_roles = context.programme.roles.needing_agency_list()
-    calendar = agencies.Calendar(context.policy.first_day, context.today)
-    return await agencies.keep_account_open(
-        context.tx, account.email, context.today, listed_roles=listed_roles, calendar=calendar
-    )
+    return await agencies.keep_account_open(context.tx, account.email, build_roster_rule(context))

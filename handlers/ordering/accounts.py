@@ -18,6 +18,7 @@ from handlers.ordering.declarations import ADDITION, WITHDRAWAL, Decision, decid
 from handlers.ordering.former_addresses import declare_move
 from handlers.registration.amending import IDENTITY_FIELD_LABELS, NUMBER_FIELDS
 from handlers.registration.newer_data import is_same_number, list_replaced_credentials
+from handlers.rights.patients import build_roster_rule
 from messages.account import (
     AccountChangeDecided,
     AccountChangeWithdrawn,
@@ -105,13 +106,9 @@ async def _declare_eligibility(context: HandlerContext[AccountEligibilityKept]) 
     for name in ("employment", "role"):
         yield Decision.precondition(Subject(_PROFILE, context.message.account_id, name))
     account = await accounts.get(context.tx, context.message.account_id)
-    listed_roles = context.programme.roles.needing_agency_list()
-    calendar = agencies.Calendar(context.policy.first_day, context.today)
     if account is None:
         return
-    if agency := await agencies.find_dropping_agency(
-        context.tx, account.email, listed_roles=listed_roles, calendar=calendar
-    ):
+    if agency := await agencies.find_dropping_agency(context.tx, account.email, build_roster_rule(context)):
         yield Decision.precondition(Subject("any agency roster", await agencies.find_stored_key(context.tx, agency)))
 
 

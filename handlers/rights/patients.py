@@ -123,15 +123,17 @@ async def check_request_reader(context: AnyContext, account_id: str, field: str)
     await _check_roster(context, account_id)
 
 
+def build_roster_rule(context: Context) -> agencies.RosterRule:
+    """Return what the store needs to compare users with their agencies' rosters today (rule 8)."""
+    return agencies.RosterRule(context.programme.roles.needing_agency_list(), context.policy.first_day, context.today)
+
+
 async def is_off_roster(context: Context, account: Account) -> bool:
     """Return whether a user is missing from the agency's roster, and no administrator has decided about that yet."""
-    listed_roles = context.programme.roles.needing_agency_list()
-    if account.role not in listed_roles:
+    rule = build_roster_rule(context)
+    if account.role not in rule.listed_roles:
         return False
-    calendar = agencies.Calendar(context.policy.first_day, context.today)
-    return bool(
-        await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar)
-    )
+    return bool(await agencies.find_dropping_agency(context.tx, account.email, rule))
 
 
 async def _check_roster(context: AnyContext, account_id: str) -> None:

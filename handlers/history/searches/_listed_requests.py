@@ -11,6 +11,7 @@ from handlers.context import AnyContext, HandlerContext
 from handlers.patients.keys import extract_keys
 from handlers.patients.names import repair_encoding
 from handlers.patients.views import record_message_view
+from handlers.rights.patients import build_roster_rule
 from messages.history import Animal, Criteria, HistoryRequestsListed, Period
 from messages.history_report import ListedPerson, ListedRequest
 from store.accounts import accounts
@@ -142,9 +143,7 @@ async def _find_dropping_agency(context: AnyContext, request: Request) -> str | 
     account = await accounts.get(context.tx, request.requester_id)
     if account is None or not account.is_open:
         return None
-    listed_roles = context.programme.roles.needing_agency_list()
-    calendar = agencies.Calendar(context.policy.first_day, context.today)
-    return await agencies.find_dropping_agency(context.tx, account.email, listed_roles=listed_roles, calendar=calendar)
+    return await agencies.find_dropping_agency(context.tx, account.email, build_roster_rule(context))
 
 
 async def _record_request_view(context: AnyContext, request: Request) -> None:

@@ -19,6 +19,7 @@ from frontends.portal.pages.dispensers.missing_days import list_periods
 from frontends.portal.request_context import RequestContext, parse_result
 from frontends.portal.routing import page
 from frontends.portal.site import PortalSettings
+from messages.asap.validation_errors import HOW_TO_CORRECT
 from messages.codec import Limits
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from messages.list import MissingDays, OpenError
@@ -55,6 +56,7 @@ async def show_submissions(context: RequestContext) -> Response:
         errors=errors,
         sent=submissions,
         corrections=corrections,
+        how_to_correct=HOW_TO_CORRECT,
         outcome_of=describe_submission,
         pharmacies=pharmacies,
         form_names=WEB_FORM_FILE_NAMES,

@@ -133,7 +133,11 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: HandlerBench) -> No
 
 async def _dropped(bench: HandlerBench) -> list[DelistedAccount]:
     async def unit(tx: Transaction) -> list[DelistedAccount]:
-        return [one async for page in agencies.delisted_accounts(tx, page=1) for one in page]
+        return [
+            one
+            async for page in agencies.delisted_accounts(tx, agencies.RosterRule((), date.min, date.min), page=1)
+            for one in page
+        ]
 
     return await bench.store.read(unit)
 
