@@ -166,7 +166,8 @@ def check_job_email(template, key):
         )
     elif declared is not None and not declared.key_pattern.fullmatch(key):
         undeclared.add(
-            f"A job sent {template} with the key {key}, which its @reminder does not match, so it is unchecked."
+            f"A job sent {template} with the key {key}, which its @reminder does not match, so it is unchecked. "
+            "Pass dedup_key='OWNER:DATE' and is_per_address=False to notify, or another `key` to @reminder."
         )
 
 

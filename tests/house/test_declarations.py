@@ -127,7 +127,7 @@ async def test_real_handlers_and_sweeps_are_watched(monkeypatch, tmp_path):
     finally:
         await bench.store.close()
     Context(tx=None, programme=bench.programme, now=NOW).publish("ticket.opened", TICKET)
-    assert "OF_SWEEPS in messages/events.py" in found()
+    assert "SWEEP_EVENTS in messages/events.py" in found()
 
 
 @pytest.mark.parametrize("facts", [{}, TICKET | {"subject": "x"}, TICKET | {"number": 1}, TICKET | {"category": "x"}])

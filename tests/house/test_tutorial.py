@@ -16,8 +16,11 @@ pytestmark = pytest.mark.long
 DECLARATION_CHECKS = (
     "tests/house/test_declarations.py",
     "tests/house/test_declared_decisions.py",
+    "tests/house/test_declared_jobs.py",
     "tests/house/test_notices_fit.py",
     "tests/house/test_tree.py",
+    "tests/house/test_waits_classified.py",
+    "tests/conformance/operations/test_one_failure.py::test_a_job_that_declares_no_changes_plans_none",
     "tests/conformance/rights/test_every_kind.py::test_every_kind_list_and_person_has_its_row",
     "tests/conformance/rights/test_own_matters.py::test_every_decision_on_a_person_is_tried_with_ones_own",
     "tests/access/test_access_stories.py::test_each_message_type_has_either_a_step_or_a_reason",
@@ -31,7 +34,7 @@ DECLARATION_CHECKS = (
 
 
 class Step:
-    """A numbered section of the tutorial. Its edits fail unless the section names the file."""
+    """A section of the tutorial. Its edits fail unless the section names the file."""
 
     def __init__(self, project: Path, text: str):
         self.project = project
@@ -52,11 +55,24 @@ class Step:
         assert anchor, f"{name} no longer contains {before!r}."
         path.write_text(head + code + anchor + tail, "utf-8")
 
+    def add_imports(self, name: str, *lines: str) -> None:
+        self.insert(name, "".join(f"{line}\n" for line in lines), before="from handlers")
+
+    def end_journey(self, line: str) -> None:
+        self.insert("tests/helpers/email_journeys.py", f"    {line}", before="\n\nasync def _help_desk(")
+
+    def create_email(self, name: str, template: str, declaration: str) -> None:
+        folder = self.locate(name)
+        folder.mkdir()
+        for file_name in ("subject.txt", "body.txt", "body.html"):
+            (folder / file_name).write_text(template, "utf-8")
+        (folder / "notice.toml").write_text(declaration, "utf-8")
+
 
 def follow_tutorial(project: Path) -> None:
     page = (project / "docs/adding-a-message.md").read_text("utf-8")
-    sections = re.findall(r"^## \d+\. (.*?)(?=^## )", page, re.DOTALL | re.MULTILINE)
-    model, migration, sql, store, handler, email, test, rights, month = (Step(project, text) for text in sections)
+    sections = re.findall(r"^## (?:\d+\. |Add a reminder)(.*?)(?=^## )", page, re.DOTALL | re.MULTILINE)
+    model, migration, sql, handler, email, test, rights, month, reminder = (Step(project, text) for text in sections)
     import_model = "from messages.ticket import TicketRated\n"
 
     imports = "from typing import Annotated\nfrom pydantic import Field\n"
@@ -65,25 +81,38 @@ def follow_tutorial(project: Path) -> None:
     model.append("messages/ticket.py", model.blocks[0])
     migration.append("store/migrations/NNNN_ticket_stars.sql", migration.blocks[0])
     sql.append("store/sql/tickets.sql", sql.blocks[0])
-    store.append("store/help_desk/tickets.py", store.blocks[0])
+    sql.append("store/help_desk/tickets.py", sql.blocks[1])
 
     handler.insert("handlers/help_desk/tickets.py", import_model, before="from messages")
     handler.append("handlers/help_desk/tickets.py", handler.blocks[0])
-    handler.insert("handlers/ordering/exempt.py", '"ticket.rated", ', before='"ticket.opened",')
+    handler.insert("tests/house/test_declared_decisions.py", '"ticket.rated", ', before='"ticket.opened",')
 
     template, declaration, journey_step = email.blocks
-    folder = email.locate("notifier/templates/ticket/rated/")
-    folder.mkdir()
-    for file_name in ("subject.txt", "body.txt", "body.html"):
-        (folder / file_name).write_text(template, "utf-8")
-    (folder / "notice.toml").write_text(declaration, "utf-8")
+    email.create_email("notifier/templates/ticket/rated/", template, declaration)
     email.insert("tests/helpers/email_journeys.py", import_model, before="from messages")
-    email.insert("tests/helpers/email_journeys.py", f"    {journey_step}", before="\n\nasync def _help_desk(")
+    email.end_journey(journey_step)
 
     test.append("tests/unit/handlers/help_desk/test_rating.py", test.blocks[0])
     rights.insert("tests/conformance/rights/expected.py", rights.blocks[0], before='    "ticket.opened":')
     month.append("tests/simulation/errands/tickets.py", month.blocks[0])
     month.insert("tests/simulation/judge.py", '"ticket.rated", ', before='"ticket.awaiting",')
+
+    add_reminder(reminder, template, declaration)
+
+
+def add_reminder(step: Step, template: str, declaration: str) -> None:
+    row, query, store_function, job, check, journey_step = step.blocks
+    import_tickets = "from store.help_desk import tickets"
+    step.insert("handlers/program/schedule.py", row, before='    "password_expiry": Job(')
+    step.append("store/sql/tickets.sql", query)
+    step.append("store/help_desk/tickets.py", store_function)
+    step.add_imports("handlers/help_desk/sweeps.py", "from datetime import timedelta", import_tickets)
+    step.append("handlers/help_desk/sweeps.py", job)
+    step.add_imports("handlers/help_desk/reminders.py", import_tickets)
+    step.append("handlers/help_desk/reminders.py", check)
+    step.create_email("notifier/templates/ticket/still_open/", template, declaration)
+    step.end_journey(journey_step)
+    step.insert("tests/simulation/judge.py", '"ticket.still_open", ', before='"ticket.awaiting",')
 
 
 def run(project: Path, *command: str) -> str:
@@ -93,7 +122,7 @@ def run(project: Path, *command: str) -> str:
     return result.stdout
 
 
-def test_the_tutorial_gives_a_working_message_with_complete_declarations(tmp_path):
+def test_the_tutorial_gives_a_working_message_and_reminder_with_complete_declarations(tmp_path):
     for path in committed():
         copy = tmp_path / path.relative_to(ROOT)
         copy.parent.mkdir(parents=True, exist_ok=True)
