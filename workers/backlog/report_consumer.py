@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import time
 from collections.abc import Sequence
-from dataclasses import replace
 from functools import partial
 
 from aio_pika.abc import AbstractConnection
@@ -44,7 +43,6 @@ class ReportConsumer(QueueConsumer):
         reception: the intake, which processes each delivery immediately, or stores it in the backlog.
         turns: the sender batches, which process the backlog. If None, a ``BacklogWorker`` does that instead.
         failures: stores failures for operators.
-        reads_alone: stand by while another worker reads the queue, whatever ``settings.is_ordered`` says.
     """
 
     def __init__(
@@ -54,10 +52,7 @@ class ReportConsumer(QueueConsumer):
         reception: Intake,
         turns: SenderBatches | None,
         failures: FailureTracker,
-        *,
-        reads_alone: bool = False,
     ) -> None:
-        settings = replace(settings, is_ordered=settings.is_ordered or reads_alone)
         super().__init__(amqp_url, settings, self._receive, failures)
         self._intake = reception
         self._batches = turns

@@ -64,13 +64,12 @@ async def open_migrated_store(
     patience_seconds: float,
     prepare: Callable[[Store], Awaitable[None]] | None = None,
     *,
-    warn_if_new: bool = False,
     waits_for_primary: bool = True,
 ) -> AsyncIterator[Store]:
     """Open the database, migrate it and call ``prepare``. Retry while it is locked or unavailable. Close it at the end.
 
     A database that had no tables is flagged as newly created, because it may stand in for one whose disk is missing.
-    With ``warn_if_new``, that is also logged. Without ``waits_for_primary``, a standby is an error at once.
+    Without ``waits_for_primary``, a standby is an error at once.
 
     Raises:
         StoreAway: it was locked or unavailable for too long.
@@ -99,8 +98,6 @@ async def open_migrated_store(
         except temporary_errors as error:
             waited = f"Could not connect to the database within {patience_seconds:g} s (PMP_STORE_PATIENCE_SECONDS)."
             raise StoreAway(f"{waited} {error}") from error
-        if is_new and warn_if_new:
-            log.warning("store_created")
         yield store
 
 

@@ -101,7 +101,6 @@ class LostCommitRecovery:
     """How many incoming messages were read from the journal."""
     missing_count: int = 0
     """How many messages of the lost commits the database lacked."""
-    held_email_count: int = 0
     _unreadable_count: int = 0
     """How many change records could not be decrypted."""
 
@@ -204,7 +203,7 @@ class LostCommitRecovery:
         if not await store.read(partial(_is_stored, key=envelope.key)):
             await self._repeat(offset, timeline, envelope, lost)
         if not lost.was_pending:
-            self.held_email_count += await store.write(lambda tx: journal.hold_mails_of(tx, *envelope.key))
+            await store.write(lambda tx: journal.hold_mails_of(tx, *envelope.key))
         if prerequisite := await store.read(lambda tx: journal.find_awaited(tx, *envelope.key)):
             timeline.awaited.add(prerequisite)
 
@@ -283,7 +282,7 @@ class LostCommitRecovery:
         # An identifier may lead to something else by now, such as the new license of an account.
         lost_access = timeline.lost.access
         is_same_access = all(
-            each in lost_access.withdrawn or each in lost_access.decided for each in trial.access.withdrawn
+            access in lost_access.withdrawn or access in lost_access.decided for access in trial.access.withdrawn
         )
         if prepared.message and prepared.message.is_withdrawal and is_same_access:
             conflict = await self.processor.store.read(lambda tx: _find_restoration(tx, timeline.later, offset, trial))
@@ -307,7 +306,7 @@ class LostCommitRecovery:
         now = self.processor.clock()
 
         async def withdraw(tx: Transaction) -> None:
-            due = [each for each in withdrawals if not await later.find_restoration(tx, offset, each)]
+            due = [withdrawal for withdrawal in withdrawals if not await later.find_restoration(tx, offset, withdrawal)]
             for withdrawal in due:
                 if rejected := await later.find_rejected_restoration(tx, withdrawal):
                     rejected_restorations.append(f"{withdrawal.record_id} and {rejected}")
@@ -315,7 +314,7 @@ class LostCommitRecovery:
             context = Context(tx=recording, programme=programme, now=now)
             await apply_withdrawals(context, due)
             is_live = context.today >= programme.policy.first_day  # Until then, the previous system emails the users.
-            await outbox.stage_all(tx, [each for each in context.outgoing if is_live or each.channel != "mail"], now)
+            await outbox.stage_all(tx, [sent for sent in context.outgoing if is_live or sent.channel != "mail"], now)
             if recording.changes:
                 entry = AuditEntry("pmp", "lost withdrawal recovered", "done", changes=recording.changes)
                 await audit.append(tx, [entry], now=now, keys=programme.audit_keys)

@@ -133,14 +133,14 @@ async def iter_incomplete_dispensers(
 
 
 async def iter_overdue_dispensers(
-    tx: Transaction, today: date, policy: Policy, *, checks_backlog: bool = True, held: HeldMessages | None = None
+    tx: Transaction, today: date, policy: Policy, *, held: HeldMessages | None = None
 ) -> AsyncIterator[Sequence[Overdue]]:
     """Yield all overdue dispensers, page by page.
 
-    With ``checks_backlog``, a dispenser is left out while a timely submission may still wait to be processed. With
+    A dispenser is left out while a timely submission may still wait to be processed. With
     ``held``, so are the days that its dead letters postpone.
     """
-    processed_before = await find_unprocessed_day(tx, today, policy) if checks_backlog else today
+    processed_before = await find_unprocessed_day(tx, today, policy)
     async for page in iter_incomplete_dispensers(tx, today, policy):
         postponed = await load_postponed_periods(tx, page, held, today, policy) if held else {}
         results = (

@@ -311,7 +311,7 @@ async def test_rule_42_nobody_is_reminded_while_earlier_reports_wait_here_or_in_
 async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(start, clock, monkeypatch):
     worker = await start()
     failures = FailureTracker(worker.store, clock, "one")
-    consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, worker.turns, failures, reads_alone=True)
+    consumer = ReportConsumer("", ConsumerSettings(QUEUE, is_ordered=True), worker.reception, worker.turns, failures)
 
     async def find_queue_empty(self):
         self._checkpoints._checkpoint = clock()
@@ -329,7 +329,7 @@ async def test_rule_42_a_consumer_in_any_program_stores_how_far_it_has_read(star
 async def test_the_watch_of_a_queue_ends_although_a_reply_swallows_its_cancellation(start, clock, halt):
     worker, asked = await start(), asyncio.Event()
     failures = FailureTracker(worker.store, clock, "one")
-    consumer = ReportConsumer("", ConsumerSettings(QUEUE), worker.reception, None, failures, reads_alone=True)
+    consumer = ReportConsumer("", ConsumerSettings(QUEUE, is_ordered=True), worker.reception, None, failures)
     consumer._buffer = SimpleNamespace(taken=1, released=0)
 
     async def declare_queue(*_, **__):

@@ -89,10 +89,3 @@ async def test_a_store_that_goes_away_later_is_not_waited_for_here(path: Path) -
     with pytest.raises(StoreAway, match="gone"):
         async with open_migrated_store(opening(path), 30):
             raise StoreAway("gone")
-
-
-async def test_only_the_start_that_creates_the_database_warns(tmp_path):
-    for expected in (["store_created"], []):
-        with capture_logs() as lines:
-            async with open_migrated_store(opening(tmp_path / "mistyped.db"), 1, warn_if_new=True):
-                assert [line["event"] for line in lines if line["log_level"] == "warning"] == expected
