@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Sequence
+from itertools import permutations, product
 from typing import NamedTuple
 
 from handlers.history.contents.supplies import Dispensed
@@ -13,10 +15,12 @@ from handlers.program.roles import Roles, standard_roles
 from handlers.reviews.projection import read_patient_record
 from handlers.reviews.renamed import find_possible_renames, group_renamed_patients
 from handlers.reviews.schedules import load_scheduled_fills
+from handlers.reviews.shared_courses import load_namesakes, split_shared_courses
 from handlers.reviews.treatments import build_course
 from handlers.rights.review_duty import find_exempt_numbers
 from messages.history_report import HistoryReport
 from store.contract import Transaction
+from store.patients import proposals
 from store.reviews import treatments
 from store.reviews.treatments import PatientRecord, RecordKey
 
@@ -63,7 +67,22 @@ async def _find_unmatched_fills(
         return set()
     needing_review = await _select_needing_review(tx, records, policy)
     missed = await _load_missed_reviews(tx, needing_review, roles)
-    return {fill.record.key for fill in needing_review if fill.prescribing in missed}
+    suspects = [fill for fill in needing_review if fill.prescribing in missed]
+    others_courses = await _find_namesakes_courses(tx, {fill.patient_id for fill in suspects}, policy)
+    return {fill.record.key for fill in suspects if missed[fill.prescribing] - others_courses[fill.record.key]}
+
+
+async def _find_namesakes_courses(tx: Transaction, patient_ids: set[str], policy: Policy) -> dict[RecordKey, set[str]]:
+    """Return for each record the days on which its prescriber's other courses began, if namesakes share its patient's ID."""
+    others: dict[RecordKey, set[str]] = defaultdict(set)
+    for shared_id in await proposals.select_mixed_up(tx, patient_ids):
+        rows = [entry.row for person in await load_namesakes(tx, shared_id) for entry in person.entries]
+        fills = await load_scheduled_fills(tx, [(shared_id, read_patient_record(row)) for row in rows])
+        for course, other in permutations(await split_shared_courses(tx, shared_id, fills, (), policy), 2):
+            if course.prescriber == other.prescriber:
+                for _, record, _, _ in course.fills:
+                    others[record.key].add(other.began_on)
+    return others
 
 
 async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecord], policy: Policy) -> list[_Fill]:
@@ -78,8 +97,8 @@ async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecor
     return needing_review
 
 
-async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> set[_Prescribing]:
-    """Return the missed reviews in the treatments that these fills belong to, except those of exempt prescribers."""
+async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> dict[_Prescribing, set[str]]:
+    """Return the missed reviews of these fills' patients, each with its courses' first days. Exempt prescribers have none."""
     groups = await group_renamed_patients(tx, await find_possible_renames(tx, {fill.patient_id for fill in fills}))
     group_by_id = {patient_id: group for group in groups for patient_id in group}
     first_days = [((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills]
@@ -90,10 +109,10 @@ async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: R
         for patient_id in group_by_id.get(fill.patient_id, ())
     ]
     exempt_numbers = await find_exempt_numbers(tx, roles, {fill.record.prescriber for fill in fills})
-    return {
-        _Prescribing(patient_id, treatment.prescriber, written_on)
-        for treatment in await treatments.load_by_pairs(tx, since=earliest_days(first_days))
-        if treatment.prescriber not in exempt_numbers
-        for patient_id in group_by_id.get(treatment.patient_id, [treatment.patient_id])
-        for written_on in treatment.missed.split()
-    }
+    missed = defaultdict(set)
+    for treatment in await treatments.load_by_pairs(tx, since=earliest_days(first_days)):
+        if treatment.prescriber not in exempt_numbers:
+            same_ids = group_by_id.get(treatment.patient_id, [treatment.patient_id])
+            for patient_id, written_on in product(same_ids, treatment.missed.split()):
+                missed[_Prescribing(patient_id, treatment.prescriber, written_on)].add(treatment.began_on)
+    return missed

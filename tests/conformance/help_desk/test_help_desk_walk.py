@@ -161,7 +161,7 @@ async def test_rule_25_many_events_raise_one_case_a_day(store: Store) -> None:
 
     async def raised(ground: str = "query_without_case", about: str = "REG-1", days: int = 0) -> bool:
         dedup_key = f"{ground}:{about}:{day + timedelta(days=days)}"
-        report = Complaint(f"raised-{dedup_key}", "unauthorised_use", "A query without a case.", dedup_key=dedup_key)
+        report = Complaint(f"raised-{dedup_key}", "unauthorised_use", "A query without a case.", occasion=dedup_key)
         return await store.write(lambda tx: conduct.insert(tx, report, year=day.year, now=NOW, seq=1)) is not None
 
     assert [await raised() for _ in range(3)] == [True, False, False]

@@ -7,6 +7,7 @@ import pytest
 from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from messages.account import AccountDeactivated
+from messages.history import HistoryActivityRequested
 from messages.patient import PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
@@ -157,6 +158,19 @@ async def test_a_recorded_review_covers_the_patient_unless_its_zip_code_is_a_nam
     await story.send(ReviewRecorded(reviewer="SAM", patient={"facts": facts}, reviewed_at=story.now))
     await story.settle()
     assert await story.list_missed() == [1, 40][: 1 + is_missed]
+
+
+@pytest.mark.parametrize(("opened", "unreviewed_supply"), [("ANN", 31), ("BETH", 30)])
+async def test_the_activity_report_marks_only_the_namesake_who_was_not_reviewed(story, opened, unreviewed_supply):
+    """Each fill is told apart by its days' supply."""
+    await story.fill(0, BETH, days_supply=90)
+    await story.fill(1, ANN, days_supply=91)
+    await story.review(40, opened)
+    await story.fill(40, ANN, days_supply=30)
+    await story.fill(40, BETH, days_supply=31)
+    answer = await story.open(HistoryActivityRequested, requester="SAM", request_id="own")
+    unmatched = {fill.days_supply for fill in answer.report.fills if "no_matching_search" in fill.marks}
+    assert unmatched == {90, 91, unreviewed_supply}
 
 
 async def treat_both(story):

@@ -87,8 +87,10 @@ async def an_undone_merge_is_like_a_declined_one(world: World, sight: Sight) -> 
         await world.tell("patient.merge_undone", proposal=decision.result["proposal"], **accounts.DECISION)
         await world.project()
         undone = await _summarize(world, Sight(world))
+    # An alert that is news again can have another day, which is its last word.
+    unread_series = tuple(alert.rpartition(" ")[0] for alert in unread)
     for summary in (declined, undone):
-        summary["viewed alerts"] = [alert for alert in summary["viewed alerts"] if alert not in unread]
+        summary["viewed alerts"] = [alert for alert in summary["viewed alerts"] if not alert.startswith(unread_series)]
     for breach in _find_first_change(declined, undone):
         yield breach
 
