@@ -115,10 +115,8 @@ class Limits:
         model = find_model(kind)
         if kind == "dispensation.file_uploaded":
             return self.file_bytes_max
-        if kind in (
-            "registration.file_uploaded",
-            "registration.files_checked",
-        ):  # Their sizes are not the sender's choice.
+        # Their sizes are not the sender's choice.
+        if kind in ("registration.file_uploaded", "registration.files_checked"):
             return Limits().json_bytes_max
         if kind == "dispensation.records_submitted":
             return max(self.json_bytes_max, min(_RECORD_LIST_LIMIT_FACTOR * self.json_bytes_max, self.file_bytes_max))

@@ -42,8 +42,7 @@ def _list_missing_files(settings: Settings, key_folder: Path) -> dict[str, Path]
     missing_files = {}
     if not settings.sealing_keys and not (key_folder / SEALING_KEY).exists():
         missing_files[key_uses.SEALING_SETTING] = key_folder / SEALING_KEY
-    if (
-        not settings.audit_keys
-    ):  # Unlike the sealing key, the folder's audit key has already been loaded into the settings.
+    # Unlike the sealing key, the folder's audit key has already been loaded into the settings.
+    if not settings.audit_keys:
         missing_files[key_uses.AUDIT_SETTING] = key_folder / AUDIT_KEY
     return missing_files

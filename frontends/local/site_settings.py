@@ -29,9 +29,8 @@ def complete_settings(settings: Settings, *, is_private: bool, port_reservations
     site = settings.model_copy(update={"entrance_listen": settings.entrance_listen or "127.0.0.1:8485"})
     site = with_sftp(site, is_private=is_private)
     site = with_portal(site, is_private=is_private, port_reservations=port_reservations)
-    site = _with_program_default(
-        site, "merge_same_patients", value=True
-    )  # A new site with deploy/pmp.toml does this too.
+    # A new site with deploy/pmp.toml does this too.
+    site = _with_program_default(site, "merge_same_patients", value=True)
     if is_private and site.transport == "folder":
         # Any sender's file gets a status report, even before a pharmacy is registered. It only goes to the mail folder.
         site = site.model_copy(update={"submitters": {"*": "pharmacy@example.org"} | site.submitters})

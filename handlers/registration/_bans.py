@@ -117,9 +117,8 @@ class BanFinder:
             return True
         if prefixed_keys := [key for key in own_keys if split_license(key).prefix]:
             return any(may_be_same_license(key, sanction.key) for key in prefixed_keys)
-        if await license_scopes.list_holders(
-            self._context.tx, sanction.key
-        ):  # A number with a prefix has only one holder.
+        # A number with a prefix has only one holder.
+        if await license_scopes.list_holders(self._context.tx, sanction.key):
             return False
         return await self._may_board_license(prefix, account.role)
 

@@ -35,9 +35,8 @@ class FileReader:
         self.content_digest = ""  # Recognizes a file that is sent again.
         self.earlier_digest = ""  # The same, as earlier releases computed it.
         if len(body) > rules.body_bytes_max:
-            too_large = Finding(
-                "F15", field="", expected=f"{rules.body_bytes_max} bytes"
-            )  # It concerns no single field.
+            # It concerns no single field.
+            too_large = Finding("F15", field="", expected=f"{rules.body_bytes_max} bytes")
             self._ledger.note(too_large, line=0)  # Line 0 means the whole file.
             return
         frame = _unpack_and_open(body, rules)

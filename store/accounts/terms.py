@@ -31,7 +31,7 @@ async def publish(
 
 async def cancel(tx: Transaction, version: str, *, now: datetime) -> None:
     """Store that a version never applies."""
-    await tx.run("terms.cancel", **collect_parameters("terms.cancel", version=version, canceled_at=now))
+    await tx.run("terms.cancel", version=version, canceled_at=now)
 
 
 async def get(tx: Transaction, version: str) -> Terms | None:

@@ -82,9 +82,8 @@ async def describe_messages(tx: Transaction, work: LostWork) -> list[RecoveryFin
 async def _classify_outcome(tx: Transaction, key: Key, lost: LostMessage, rejected_count: int) -> str | None:
     """Return the code of the finding for a lost message, or None if nothing is left to do about it."""
     entry = await inbox.find_message(tx, *key)
-    if (
-        classify(lost.kind) == "momentary"
-    ):  # The recovery never repeats these, which are sign-ins and requests for data.
+    # The recovery never repeats these, which are sign-ins and requests for data.
+    if classify(lost.kind) == "momentary":
         return _classify_unrepeated(lost, entry)
     if entry is not None and entry.state == "dead":  # An operator must review it, even if it had no effect before.
         return "not_reconciled"

@@ -31,9 +31,8 @@ class DayTally:
             if day > received_on:  # A date sold may lie in the future.
                 continue
             self._days_with_records.add((key, day))
-            self._fill_changes.setdefault(
-                (key, day), 0
-            )  # The day is stored even if it has only sales or resent records.
+            # The day is stored even if it has only sales or resent records.
+            self._fill_changes.setdefault((key, day), 0)
             self._new_sales[key, day] += reported.new_sales.get(day, 0)
             if day not in reported.only_filled_on or dispenser.kind == "veterinarian":
                 self._surely_reported.add((key, day))

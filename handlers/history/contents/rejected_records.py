@@ -52,9 +52,8 @@ async def warn_of_rejected_records(
 async def _name_pharmacies(tx: Transaction, numbers: set[str], shown: Sequence[Dispensed]) -> str:
     """Name only the pharmacies of fills that the report shows. Another one may be a namesake's, or a treatment program."""
     register, owners = await load_owners(tx, shown)
-    pharmacies = await describe_pharmacies(
-        tx, register, owners
-    )  # The report prefers a pharmacy's name in its own files.
+    # The report prefers a pharmacy's name in its own files.
+    pharmacies = await describe_pharmacies(tx, register, owners)
     shown_names = {register[number].dispenser: pharmacies[number].name for number in owners if number in register}
     entries = await pharmacy_numbers.load_entries(tx, numbers)
     names = {shown_names.get(entries[number].dispenser) if number in entries else None for number in numbers}
