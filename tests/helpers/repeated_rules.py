@@ -8,19 +8,20 @@ A test without a record always runs, so no list has to be kept up to date.
 import heapq
 import json
 import re
-from collections import Counter
+import sys
+from collections import Counter, defaultdict
 from functools import wraps
 from hashlib import sha256
 from pathlib import Path
 
 import pytest
 
-from store.engines.postgres import PostgresTransaction
+from store.engines.postgres import _MANY_ROWS, PostgresTransaction
 from store.engines.sqlite import SqliteTransaction
 from tests.helpers.inline_sqlite import INLINE_FOLDERS
 
 _STORE_OR_UPGRADE = re.compile(r"^tests/conformance/test_|/test_store_|upgrad|migrat")
-_BUILT_SQL = "SQL that is built at run time"
+_BUILT_SQL = "The SQL in "
 _SETUP_COST = 100  # To prepare a test costs about as much as this many statements.
 _MISSED = """\
 {statement} must run on PostgreSQL in every run, but none of the tests that always run executed it.
@@ -46,26 +47,44 @@ def pytest_configure(config):
 
 
 class _RepeatedRules:
-    """A *use* is a statement's name, followed by what happened, such as ``tickets.one: no row``."""
+    """A *use* is a statement's name, alone or with a way to execute it, such as ``tickets.one: with rows``."""
 
     def __init__(self, config, file):
         self._file, self._eighth = file, config.getoption("postgres_eighth")
-        self._uses = Counter()  # of the running test
+        self._uses = defaultdict(Counter)  # of the running test, by engine
         self._rotating = set()  # the tests that run only in their eighth
         # Each process of pytest-xdist sends these to the first one. The last two have a test for each statement's name.
         self._results = {"recorded": {}, "counts": {}, "required": {}, "executed": {}}
         patches = pytest.MonkeyPatch()
         config.add_cleanup(patches.undo)
         for engine in (SqliteTransaction, PostgresTransaction):
-            for name in ("rows", "run", "insert_all", "execute"):
-                patches.setattr(engine, name, self._watched(getattr(engine, name)))
+            for name in ("rows", "run", "insert_all"):
+                patches.setattr(engine, name, self._watch_named(getattr(engine, name)))
+            patches.setattr(engine, "execute", self._watch_built(engine.execute))
 
-    def _watched(self, method):
+    def _watch_named(self, method):
         @wraps(method)
-        async def watched(tx, statement, /, *arguments, **values):
+        async def watched(tx, statement, *arguments, **values):
             result = await method(tx, statement, *arguments, **values)
-            self._uses[_describe_use(method.__name__, statement, result)] += 1
+            uses = self._uses[tx.engine]
+            uses[statement] += 1
+            if result:  # A statement that finds or changes nothing proves little.
+                uses[f"{statement}: with rows"] = 0
+            if arguments and len(arguments[0]) > 1:  # PostgreSQL inserts several rows from arrays, and many with COPY.
+                uses[f"{statement}: {'several' if len(arguments[0]) < _MANY_ROWS else 'many'} at once"] = 0
             return result
+
+        return watched
+
+    def _watch_built(self, method):
+        """SQL that the product builds at run time has no name, so its place in the code stands for it."""
+
+        @wraps(method)
+        async def watched(tx, *arguments, **options):
+            caller = sys._getframe(1)
+            if not (module := caller.f_globals["__name__"]).startswith("tests."):
+                self._uses[tx.engine][f"{_BUILT_SQL}line {caller.f_lineno} of {module}"] += 1
+            await method(tx, *arguments, **options)
 
         return watched
 
@@ -78,7 +97,7 @@ class _RepeatedRules:
             return
         record = self._read_record()
         twins = {item.nodeid: record.get(_name_sqlite_twin(item)) for item in items if _is_repeated_rule(item)}
-        uses_by_test = {test: uses for test, uses in twins.items() if uses and _BUILT_SQL not in uses}
+        uses_by_test = {test: uses for test, uses in twins.items() if _is_usable(uses)}
         covering = _choose_covering(uses_by_test)
         self._rotating = uses_by_test.keys() - covering
         left_out = {test for test in self._rotating if self._eighth not in ("all", _find_eighth(test))}
@@ -94,14 +113,23 @@ class _RepeatedRules:
 
     @pytest.hookimpl(wrapper=True)
     def pytest_runtest_protocol(self, item):
-        self._uses = Counter()
+        self._uses.clear()
         result = yield
         if _is_rule(item, "sqlite"):
-            self._results["recorded"][item.nodeid] = dict(self._uses)
+            self._results["recorded"][item.nodeid] = dict(self._uses["sqlite"])
         elif self._eighth and item.get_closest_marker("postgres_only"):
             # A rotating test may execute a statement that only PostgreSQL needs, which the record cannot show.
             group = "required" if item.nodeid in self._rotating else "executed"
-            self._results[group] |= dict.fromkeys(map(_name_statement, self._uses), item.nodeid)
+            self._results[group] |= dict.fromkeys(map(_name_statement, self._uses["postgres"]), item.nodeid)
+        return result
+
+    @pytest.hookimpl(wrapper=True)
+    def pytest_fixture_setup(self, fixturedef):
+        """A shared fixture works during whichever test needs it first, but it would do so without that test too."""
+        earlier = self._uses["postgres"].copy()
+        result = yield
+        if fixturedef.scope != "function":
+            self._results["executed"] |= dict.fromkeys(self._uses["postgres"] - earlier, fixturedef.argname)
         return result
 
     @pytest.hookimpl(optionalhook=True)
@@ -133,12 +161,9 @@ class _RepeatedRules:
             terminalreporter.line(f"FAILED: {missed}", red=True)
 
 
-def _describe_use(method, statement, result):
-    """Tell apart no row, one and several. A query that finds nothing proves little, and several rows take other SQL to insert."""
-    if method == "execute":
-        return _BUILT_SQL
-    count = len(result) if method == "rows" else result
-    return f"{statement}: {('no row', 'one row', 'several rows')[min(count, 2)]}"
+def _is_usable(uses):
+    """The record says nothing about a test that works in another process, or about the SQL that is built for PostgreSQL."""
+    return bool(uses) and not any(use.startswith(_BUILT_SQL) for use in uses)
 
 
 def _name_statement(use):

@@ -25,12 +25,15 @@ def engine(request):
 
 @pytest.fixture
 def tx(engine):
-    return SqliteTransaction(Mock()) if engine == "sqlite" else PostgresTransaction(AsyncMock())
+    if engine == "sqlite":
+        return SqliteTransaction(Mock(**{"executemany.return_value.rowcount": 1}))
+    return PostgresTransaction(AsyncMock(**{"execute.return_value": "INSERT 0 1"}))
 
 @pytest.fixture
 def count(tx):
     def run(table, rows=1):
-        tx._connection.fetch.return_value = tx._connection.execute.return_value.fetchall.return_value = [()] * rows
+        fetch = tx._connection.execute().fetchall if tx.engine == "sqlite" else tx._connection.fetch
+        fetch.return_value = [()] * rows
         asyncio.run(tx.rows(f"count.{table}"))
     return run
 """
@@ -46,11 +49,18 @@ def test_covers_two(count):
 def test_covers_two_slowly(count):
     for _ in range(1000): count("accounts"), count("tickets")
 
-def test_finds_nothing(count):
-    count("tickets", rows=0)
+def test_finds_one_row(count):
+    count("inbox")
+
+def test_finds_no_row(count):
+    count("inbox", rows=0)
 
 def test_builds_sql(tx, count):
     count("accounts"), asyncio.run(tx.execute("SELECT 1"))
+
+@pytest.mark.parametrize("rows", [1, 2, 49, 50])
+def test_inserts(tx, rows):
+    asyncio.run(tx.insert_all("outbox.stage", [()] * rows))
 
 def test_works_in_another_process(engine): ...
 
@@ -64,6 +74,17 @@ def test_race(count):
 @pytest.mark.parametrize("engine", ["postgres"], indirect=True)
 def test_one_engine(count):
     count("accounts")
+"""
+SHARED_FIXTURE = """
+from unittest.mock import AsyncMock
+from store.engines.postgres import PostgresTransaction
+
+@pytest.fixture(scope="{scope}")
+def template():
+    asyncio.run(PostgresTransaction(AsyncMock()).rows("count.inbox"))
+
+def test_first(template, count):
+    for _ in range(50): count("accounts")
 """
 ONE_ENGINE = """
 def test_uneven(count, engine):
@@ -130,14 +151,17 @@ def test_each_rule_runs_either_always_or_in_exactly_one_eighth(suite):
 
     eighths = [suite.repeat(eighth) for eighth in range(1, 9)]
 
-    always = name_cases("covers_two", "finds_nothing", "builds_sql", "works_in_another_process")
+    always = name_cases("covers_two", "finds_one_row", "builds_sql", "works_in_another_process")
     always |= name_cases("an_upgrade", "race", "one_engine", *elsewhere)
+    always |= {"test_inserts[postgres-2]", "test_inserts[postgres-50]"}
     assert set.intersection(*eighths) == always
-    rotating = name_cases("covers_two_slowly") | {f"test_common[postgres-{case}]" for case in range(24)}
+    rotating = name_cases("covers_two_slowly", "finds_no_row")
+    rotating |= {"test_inserts[postgres-1]", "test_inserts[postgres-49]"}
+    rotating |= {f"test_common[postgres-{case}]" for case in range(24)}
     assert sorted(name for eighth in eighths for name in eighth - always) == sorted(rotating)
     left_out = len(rotating - eighths[-1])
     assert (
-        f"2 cover the statements, 3 have no usable record, {25 - left_out} take their turn, {left_out} are left out."
+        f"4 cover the statements, 3 have no usable record, {28 - left_out} take their turn, {left_out} are left out."
         in suite.output
     )
     assert suite.repeat("all") == always | rotating
@@ -174,3 +198,11 @@ def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_i
     suite.write("conformance/rules/test_store_tickets", "def test_tickets(count): count('tickets')")
     suite.repeat("all", *processes)
     assert "FAILED" not in suite.output
+
+
+@pytest.mark.parametrize(("scope", "exit_code"), [("session", 0), ("function", 1)])
+def test_a_shared_fixture_does_not_depend_on_the_test_that_needs_it_first(suite, scope, exit_code):
+    suite.write(RULES, SHARED_FIXTURE.format(scope=scope) + COMMON)
+    suite.record()
+    suite.repeat("all", exit_code=exit_code)
+    assert ("FAILED: count.inbox" in suite.output) == bool(exit_code)

@@ -26,8 +26,6 @@ from tests.helpers.late_messages import ADMINISTRATOR, START, LateMessageOffice
 from tests.unit.handlers.bench import agency_list, document_judged, document_received
 from workers.operator_tools.rehearsal import rehearse
 
-pytestmark = pytest.mark.concurrent
-
 DEA, NPI, OTHER_DEA = "AB1234563", "1234567893", "FE1234563"
 SOON, LATER = date(2026, 6, 20), date(2026, 7, 20)
 ABOUT_DOCTOR = {"account_id": "doctor", "administrator": ADMINISTRATOR}
@@ -637,6 +635,7 @@ async def test_a_replayed_card_list_gives_way_to_a_later_one_of_the_same_time(of
     assert await read(office, "SELECT valid_until FROM cards ORDER BY 1") == [SOON.isoformat(), LATER.isoformat()]
 
 
+@pytest.mark.concurrent
 @pytest.mark.parametrize("store_url", ["postgres"], indirect=True)
 async def test_a_decision_that_commits_during_a_replay_stays(office, monkeypatch):
     """Only PostgreSQL has two writers. A worker of the previous release does not take the lock for decisions."""
