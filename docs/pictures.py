@@ -45,9 +45,9 @@ async def take() -> None:
             await page.screenshot(path=FOLDER / "now.png")
             await page.goto(f"/failures/{cause}")
             await page.click("button:has-text('Dry run')")
-            await page.set_viewport_size({"width": 1100, "height": 800})
+            await page.set_viewport_size({"width": 1100, "height": 830})
             await page.screenshot(path=FOLDER / "cause.png")
-            await page.set_viewport_size({"width": 1100, "height": 680})
+            await page.set_viewport_size({"width": 1100, "height": 802})
             await page.goto("/outgoing")
             await page.screenshot(path=FOLDER / "outgoing.png")
 
@@ -77,13 +77,14 @@ async def take_portal() -> None:
     with tempfile.TemporaryDirectory() as folder:
         async with browser() as opened, served_site(Path(folder), opened, is_in_process=True) as site:
             doctor = (await site.add_samples())["prescriber"]
-            page = await site.browser(viewport={"width": 1100, "height": 920})
+            page = await site.browser(viewport={"width": 1100, "height": 956})
             await page.goto("/sign-in")
             await fill(page, {"Email address": doctor.email, "Password": doctor.password})
             await press(page, "Sign in")
             await fill(page, {"First name": "Casey", "Last name": "Juniper", "Date of birth": date(1975, 4, 28)})
             await fill(page, {"This is a current patient": True})
             await press(page, "Search")
+            await page.mouse.move(0, 0)
             await page.screenshot(path=FOLDER / "portal.png")
 
 
