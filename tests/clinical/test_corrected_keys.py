@@ -43,6 +43,23 @@ async def test_a_corrected_part_or_fill_number_counts_once(clinic, first, second
     assert (MME in await clinic.alerts()) != is_one_fill
 
 
+@pytest.mark.parametrize("later", [{"fill_number": 1, "status": "revise"}, {"zeros": "00"}], ids=["revision", "copy"])
+async def test_a_corrected_fill_number_still_counts_once_after_either_record_is_resent(clinic, later):
+    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1)
+
+    async def send(zeros="", **fields):
+        await clinic.fill(
+            p.OXYCONTIN_20, 40, 20, -5, prescription_number=zeros + number, refills_authorized=1, **fields
+        )
+
+    await send(fill_number=1, status="revise")
+    await send(**later)
+    report = await clinic.report()
+    assert ["possible_duplicate" in fill.marks for fill in report.fills] == [True, True]
+    assert report.summary.active_mme == 2 * 20 * 1.5
+    assert MME not in await clinic.alerts()
+
+
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     number = await clinic.fill(p.OXYCONTIN_20, 20, 30, -5, partial_fill=1)
     await clinic.fill(p.OXYCONTIN_20, 40, 30, -2, partial_fill=2, prescription_number=number)
