@@ -14,7 +14,6 @@ from handlers.sweeps import change, scheduled
 from store.data_import.invitations import page_queue, remove_if_needless
 
 
-# The staff has requested these emails, so they are sent even before the program's first day of operation.
 @scheduled
 async def invitations(context: Context) -> AsyncIterator[None]:
     """Send the next batch of invitations to imported users, once `pmp import invite` has been run (rule 130)."""

@@ -176,7 +176,7 @@ JOBS: Final[Mapping[str, Job]] = {
         changes="access",
         awaits=None,
         builds_on_earlier_runs=True,
-        is_for_staff=True,
+        is_for_staff=True,  # The staff has requested these emails.
     ),
     "overdue_dispensers": Job(
         "Reminds pharmacies of overdue submissions",

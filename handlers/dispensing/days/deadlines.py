@@ -137,8 +137,8 @@ async def iter_overdue_dispensers(
 ) -> AsyncIterator[Sequence[Overdue]]:
     """Yield all overdue dispensers, page by page.
 
-    A dispenser is left out while a timely submission may still wait to be processed. With
-    ``held``, so are the days that its dead letters postpone.
+    A dispenser is left out while a timely submission may still wait to be processed.
+    With ``held``, so are the days that its dead letters postpone.
     """
     processed_before = await find_unprocessed_day(tx, today, policy)
     async for page in iter_incomplete_dispensers(tx, today, policy):
