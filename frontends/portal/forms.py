@@ -303,7 +303,7 @@ class Form:
             if code in field.errors:
                 self.fail(field.errors[code], field.name)
                 return
-        target = fields_on_path[0] if fields_on_path else None
+        target = max(fields_on_path, key=lambda field: len(field.name), default=None)  # "period.to_on" before "period"
         if code in self._messages_by_code:
             self.fail(self._messages_by_code[code], target.name if target else WHOLE_FORM)
         elif target and target.label:

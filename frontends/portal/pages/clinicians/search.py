@@ -61,10 +61,10 @@ _ANIMAL_NAME_OPTION: Final = replace(
     _ANIMAL_NAME, hint="For veterinary patients only. Enter the owner's name and date of birth in the fields above."
 )
 _ANIMAL_BIRTH_DATE: Final = Date("animal.date_of_birth", "Animal's date of birth", is_optional=True)
-# ``read_period`` combines these two into the message's period.
+# ``read_period`` combines these two into the message's period. A refusal of the whole period is shown at its start date.
 PERIOD_FIELDS: Final = (
     Date(
-        "period.from_on",
+        "period",
         "Report start date",
         is_optional=True,
         is_sent=False,
@@ -185,15 +185,15 @@ async def activity(context: RequestContext) -> Response:
 
 def read_period(context: RequestContext, form: Form, last_day: date | None = None) -> dict[str, Any] | None:
     """Return the period that the user entered, or None for the default. Without an end, it ends on ``last_day`` or today."""
-    first = form.values.get("period.from_on")
+    first = form.values.get("period")
     last = form.values.get("period.to_on")
     if first is None:
         if last is not None:
-            form.fail("Enter a start date, or leave both dates blank.", "period.from_on")
+            form.fail("Enter a start date, or leave both dates blank.", "period")
         return None
     last = last or last_day or context.today
     if last < first:
-        form.fail("The start date cannot be after the end date.", "period.from_on")
+        form.fail("The start date cannot be after the end date.", "period")
     return {"from_on": first, "to_on": last}
 
 

@@ -30,7 +30,7 @@ async def request_activity(context: RequestContext) -> Response:
             Text("prescriber", "Prescriber's DEA number or NPI", is_optional=True, is_short=True),
             Text("pharmacy", "Pharmacy's DEA number, NPI or NCPDP number", is_optional=True, is_short=True),
         ),
-        Date("period.from_on", "Start date", is_sent=False, hint=""),
+        Date("period", "Start date", is_sent=False, hint=""),
         Date("period.to_on", "End date", is_optional=True, is_sent=False, hint="Leave blank to use today's date."),
         Text("reason", "Reason", rows=3, is_optional=True, hint="The administrator will see this."),
         button="Submit request",
