@@ -12,9 +12,10 @@ from datetime import date
 from typing import Any, ClassVar
 
 from frontends.portal.form_data import SECRET_INPUT_PREFIX, FormData, Upload
-from frontends.portal.text_input import parse_addresses, parse_date_parts
+from frontends.portal.text_input import parse_addresses
 from frontends.portal.wording import describe_missing_value, format_size
 from messages.values.identifiers import FIRST_YEAR
+from messages.values.typed import parse_date_parts
 
 _PASSWORD_BYTES_MAX = 1024
 """An encrypted secret in a message cannot be much longer."""

@@ -9,8 +9,8 @@ from datetime import date
 from typing import Final
 
 from frontends.portal.fields import Mistake
-from frontends.portal.text_input import parse_date_parts
 from messages.values.ages import compute_age
+from messages.values.typed import parse_date_parts
 
 DATE_ADVICE: Final = "Write it like 3/9/1971 or 1971-03-09."
 _AGE_MAX_YEARS: Final = 120

@@ -7,6 +7,7 @@ shows an example, and never repeats the value. The other functions only normaliz
 from __future__ import annotations
 
 import re
+import unicodedata
 from calendar import month_name
 from contextlib import suppress
 from datetime import date
@@ -28,10 +29,20 @@ _ZIP: Final = re.compile(r"([0-9]{5})(?:[ -]{0,3}([0-9]{4})|-)?")
 _YEAR_FIRST: Final = re.compile(r"(?P<year>[0-9]{4})([-/])(?P<month>[0-9]{1,2})\2(?P<day>[0-9]{1,2})")
 _MONTH_FIRST: Final = re.compile(r"(?P<month>[0-9]{1,2})([-/])(?P<day>[0-9]{1,2})\2(?P<year>[0-9]{4})")
 _AS_IN_ASAP: Final = re.compile(r"(?P<year>(?:18|19|20|99)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})")
-MONTH_NUMBERS: Final = {
+_MONTH_NUMBERS: Final = {
     name.casefold()[:size]: number for number, name in enumerate(month_name) if name for size in (3, 4, 9)
 }
 """Month numbers by the first three or four letters, or the full name: "sep", "sept" and "september"."""
+_DATE_CHARS_MAX: Final = 40
+"""The longest date, "September 30th, 1986", has half as many."""
+_DATE_PATTERNS: Final = (
+    re.compile(r"(?P<month>[0-9]{1,2}|[a-z]+) (?P<day>[0-9]{1,2}) (?P<year>[0-9]{4})"),
+    re.compile(r"(?P<day>[0-9]{1,2}) (?P<month>[a-z]+) (?P<year>[0-9]{4})"),
+    re.compile(r"(?P<year>[0-9]{4}) (?P<month>[0-9]{1,2}|[a-z]+) (?P<day>[0-9]{1,2})"),
+    re.compile(r"(?P<month>0[1-9]|1[0-2])(?P<day>[0-9]{2})(?P<year>[0-9]{4})"),
+    re.compile(r"(?P<year>(?:19|20)[0-9]{2})(?P<month>[0-9]{2})(?P<day>[0-9]{2})"),
+)
+_DATE_WORD: Final = re.compile(r"([0-9]+)(?:st|nd|rd|th)?|([^\W0-9_]+)")
 
 
 def normalize_identifier(text: str) -> str:
@@ -114,6 +125,22 @@ def normalize_zip(text: str) -> str:
 
 class AmbiguousDate(ValueError):
     """A text can be read as two different dates."""
+
+
+def parse_date_parts(text: str) -> tuple[int, int, int] | None:
+    """Return year, month and day of 4/28/1986, April 28th, 1986, 28-APR-1986, 1986-04-28 or 04281986. It may be no real day.
+
+    Nothing is guessed: of two numbers the month is first, and a year has four digits.
+    """
+    if len(text) > _DATE_CHARS_MAX:
+        return None
+    normalized = unicodedata.normalize("NFKC", text).casefold()
+    words = " ".join(map("".join, _DATE_WORD.findall(normalized)))  # "April 28th, 1986" becomes "april 28 1986"
+    for pattern in _DATE_PATTERNS:
+        if parts := pattern.fullmatch(words):
+            month = int(parts["month"]) if parts["month"].isdigit() else _MONTH_NUMBERS.get(parts["month"])
+            return None if month is None else (int(parts["year"]), month, int(parts["day"]))
+    return None
 
 
 def read_date(text: str) -> date:
