@@ -101,7 +101,7 @@ def follow_tutorial(project: Path) -> None:
 
 
 def add_reminder(step: Step, template: str, declaration: str) -> None:
-    row, query, store_function, job, check, journey_step = step.blocks
+    row, query, store_function, job, check, journey_step, test_data = step.blocks
     import_tickets = "from store.help_desk import tickets"
     step.insert("handlers/program/schedule.py", row, before='    "password_expiry": Job(')
     step.append("store/sql/tickets.sql", query)
@@ -112,6 +112,7 @@ def add_reminder(step: Step, template: str, declaration: str) -> None:
     step.append("handlers/help_desk/reminders.py", check)
     step.create_email("notifier/templates/ticket/still_open/", template, declaration)
     step.end_journey(journey_step)
+    step.insert("tests/helpers/work_for_sweeps.py", f"    {test_data}", before="\n\nasync def _old_rows(")
     step.insert("tests/simulation/judge.py", '"ticket.still_open", ', before='"ticket.awaiting",')
 
 
