@@ -27,7 +27,7 @@ _MISSED = """\
 {statement} must run on PostgreSQL in every run, but none of the tests that always run executed it.
     See {test}
     If you have changed a test or a statement since `make test` and `make test-long` last ran, run `.ci/run`.
-    If this statement runs on only one of the databases, move that test to a file named test_store_*.py."""
+    If it runs on only one of the databases, or depends on timing, test it in a file named test_store_*.py."""
 
 
 def pytest_addoption(parser):
@@ -91,11 +91,17 @@ class _RepeatedRules:
     def _read_record(self):
         return json.loads(self._file.read_text()) if self._file.exists() else {}
 
-    @pytest.hookimpl(trylast=True)  # after -m has deselected tests
+    @pytest.hookimpl(wrapper=True)
     def pytest_collection_modifyitems(self, config, items):
-        if self._eighth is None:
-            return
-        record = self._read_record()
+        core_tests = [item.nodeid for item in items if _is_core_on_postgres(item)]
+        yield  # Here -m deselects tests.
+        if self._eighth:
+            record = self._read_record()
+            for test in core_tests:  # They have run in `make test`.
+                self._results["executed"] |= dict.fromkeys(map(_name_statement, record.get(test, ())), test)
+            self._deselect_repetitions(config, items, record)
+
+    def _deselect_repetitions(self, config, items, record):
         twins = {item.nodeid: record.get(_name_sqlite_twin(item)) for item in items if _is_repeated_rule(item)}
         uses_by_test = {test: uses for test, uses in twins.items() if _is_usable(uses)}
         covering = _choose_covering(uses_by_test)
@@ -117,7 +123,9 @@ class _RepeatedRules:
         result = yield
         if _is_rule(item, "sqlite"):
             self._results["recorded"][item.nodeid] = dict(self._uses["sqlite"])
-        elif self._eighth and item.get_closest_marker("postgres_only"):
+        elif _is_core_on_postgres(item):
+            self._results["recorded"][item.nodeid] = dict(self._uses["postgres"])
+        if self._eighth and item.get_closest_marker("postgres_only"):
             # A rotating test may execute a statement that only PostgreSQL needs, which the record cannot show.
             group = "required" if item.nodeid in self._rotating else "executed"
             self._results[group] |= dict.fromkeys(map(_name_statement, self._uses["postgres"]), item.nodeid)
@@ -176,9 +184,15 @@ def _is_rule(item, engine):
     )
 
 
+def _is_core_on_postgres(item):
+    return _is_rule(item, "postgres") and item.get_closest_marker("core")
+
+
 def _is_repeated_rule(item):
     """Tests of the store, of races and of upgrades are about the database itself, so they are more than a repetition."""
-    is_about_database = _STORE_OR_UPGRADE.search(item.nodeid) or item.get_closest_marker("concurrent")
+    is_about_database = _STORE_OR_UPGRADE.search(item.nodeid) or any(
+        map(item.get_closest_marker, ("concurrent", "core"))
+    )
     return _is_rule(item, "postgres") and item.get_closest_marker("postgres_only") and not is_about_database
 
 

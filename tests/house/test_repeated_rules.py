@@ -104,11 +104,13 @@ class Suite:
         file.write_text(f"import asyncio, pytest\n{source}")
 
     def record(self, *options):
-        assert self._run("-m", "not postgres_only", *options) == 0, self.output
+        assert self._run("-m", "core or not postgres_only", *options) == 0, self.output
 
     def repeat(self, eighth, *options, exit_code=0):
         """Return the names of the tests that ran on PostgreSQL."""
-        assert self._run("-m", "postgres_only", f"--postgres-eighth={eighth}", *options) == exit_code, self.output
+        assert self._run("-m", "postgres_only and not core", f"--postgres-eighth={eighth}", *options) == exit_code, (
+            self.output
+        )
         return {case.get("name") for case in ElementTree.parse(self._folder / "results.xml").iter("testcase")}
 
     def _run(self, *options):
@@ -184,8 +186,8 @@ def test_a_later_record_adds_to_an_earlier_one(suite):
     assert "1 cover the statements, 0 have no usable record" in suite.output
 
 
-@pytest.mark.parametrize("engine", ["sqlite", "postgres"])
-def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_it(suite, engine):
+@pytest.mark.parametrize(("engine", "mark"), [("sqlite", "core"), ("postgres", "long")])
+def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_it(suite, engine, mark):
     """On SQLite, it stands for a record that promises too much. On PostgreSQL, it would run in only one of eight commits."""
     processes = ("--numprocesses=2", "--dist=loadfile")
     suite.write(RULES, COMMON + ONE_ENGINE.format(engine=engine))
@@ -195,7 +197,8 @@ def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_i
     assert "FAILED: count.tickets must run on PostgreSQL" in suite.output
     assert f"See tests/{RULES}.py::test_uneven[postgres]" in suite.output
 
-    suite.write("conformance/rules/test_store_tickets", "def test_tickets(count): count('tickets')")
+    suite.write("conformance/rules/test_store_tickets", f"@pytest.mark.{mark}\ndef test_it(count): count('tickets')")
+    suite.record(*processes)
     suite.repeat("all", *processes)
     assert "FAILED" not in suite.output
 
