@@ -52,11 +52,15 @@ async def warn_of_rejected_records(
 async def _name_pharmacies(tx: Transaction, numbers: set[str], shown: Sequence[Dispensed]) -> str:
     """Name only the pharmacies of fills that the report shows. Another one may be a namesake's, or a treatment program."""
     register, owners = await load_owners(tx, shown)
-    # The report prefers a pharmacy's name in its own files.
+    # The report prefers the name in a pharmacy's own files, which can differ among its numbers, as after a sale.
     pharmacies = await describe_pharmacies(tx, register, owners)
-    shown_names = {register[number].dispenser: pharmacies[number].name for number in owners if number in register}
+    by_number = {number: pharmacy.name for number, pharmacy in pharmacies.items() if number in register}
+    by_entry = {register[number].dispenser: name for number, name in by_number.items()}
     entries = await pharmacy_numbers.load_entries(tx, numbers)
-    names = {shown_names.get(entries[number].dispenser) if number in entries else None for number in numbers}
+    names = {
+        by_number.get(number) or by_entry.get(entries[number].dispenser) if number in entries else None
+        for number in numbers
+    }
     known = sorted(filter(None, names))
     unnamed = ["another pharmacy" if known else "a pharmacy"] if None in names else []
     return " and ".join(known + unnamed)
