@@ -60,6 +60,16 @@ async def test_a_corrected_fill_number_still_counts_once_after_either_record_is_
     assert MME not in await clinic.alerts()
 
 
+async def test_two_fills_of_one_day_are_in_doubt_once_one_is_revised(clinic):
+    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1)
+    refill = {"prescription_number": number, "fill_number": 1}
+    await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1, **refill)
+    await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=2, status="revise", **refill)
+    report = await clinic.report()
+    assert [caution.code for caution in report.cautions] == ["possible_duplicate"]
+    assert [one.result for one in report.assessments if one.rule == MME] == ["cannot_tell"]
+
+
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     number = await clinic.fill(p.OXYCONTIN_20, 20, 30, -5, partial_fill=1)
     await clinic.fill(p.OXYCONTIN_20, 40, 30, -2, partial_fill=2, prescription_number=number)
