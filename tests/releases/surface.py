@@ -190,11 +190,12 @@ def _parameters(owner, function):
 
 
 def _stored_names():
-    """Yield the names that the audit trail stores. Statements that only read never enter it."""
+    """Yield the names that the audit trail stores. Queries never enter it, and the size of a page is no field of a record."""
     yield from (f"sweep {name}" for name in sweeps())
     for one in (*statements("sqlite").values(), *statements("postgres").values(), *load_retired_writes().values()):
         if not one.is_query:
-            yield from (f"write {one.name}", *(f"write {one.name} {name}" for name in one.parameters))
+            yield f"write {one.name}"
+            yield from (f"write {one.name} {name}" for name in one.parameters if name != "limit")
 
 
 def _in_handlers() -> Iterator[str]:
