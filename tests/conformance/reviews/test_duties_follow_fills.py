@@ -116,6 +116,17 @@ async def test_a_search_for_a_new_patient_counts_although_it_finds_a_namesake(
     assert (10 in await story.list_missed()) == (treats_namesake or not has_searched)
 
 
+@on_sqlite
+@pytest.mark.parametrize("sexes", ["FF", "UF", "FU", "UU"])
+@pytest.mark.parametrize("has_searched", [True, False])
+async def test_a_later_namesake_does_not_undo_a_search_with_a_typo(story, sexes, has_searched):
+    if has_searched:
+        await story.review(10, name=("Robin", "Exampel", "1980-01-01"))
+    await story.fill(10, ANN | {"gender": sexes[0]})
+    await story.fill(11, BETH | {"gender": sexes[1]}, prescriber=COLLEAGUE)
+    assert await story.list_missed() == ([] if has_searched else [10])
+
+
 async def count_reviews(story):
     """Return how many reviews the prescriber needed in the second quarter, and how many were made."""
     figures = await measure(story.store.read, Quarter(2026, 2), story.programme.policy, story.now + timedelta(days=90))
