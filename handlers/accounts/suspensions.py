@@ -17,7 +17,8 @@ from store.accounts import accounts, change_requests, delegates, prescriber_numb
 from store.accounts.accounts import Account
 from store.accounts.credentials import HeldCredential, Kind
 from store.accounts.suspensions import AccountChange, Cause
-from store.reviews import additional_dea_numbers
+from store.patients import unread_alerts
+from store.reviews import additional_dea_numbers, reviews
 
 LICENSING_ACTOR = "licensing register"
 """The actor in an account's history for changes that the licensing system caused."""
@@ -138,6 +139,8 @@ async def reinstate(context: Context, account: Account, reason: str | None) -> N
     await set_account_state(context, account, "active")
     await notify_of_access(context, account, reason=reason)
     await _notify_of_missed_changes(context, account)
+    for numbers in (await reviews.load_numbers_by_account(context.tx, [account.account_id])).values():
+        await unread_alerts.renew_unsent(context.tx, numbers, today=context.today)
     context.publish("account.reinstated", {"account_id": account.account_id})
 
 

@@ -1,4 +1,4 @@
-"""Count the clinical alerts whose patient report a prescriber has not viewed yet (rule 29)."""
+"""Count and renew the clinical alerts whose patient report a prescriber has not viewed yet (rule 29)."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from datetime import date
 
 from store.contract import Transaction
 from store.fields import build_from_row
+from store.patients.alert_notices import EMAIL_PERIOD
 from store.patients.alerts import CrossingCount
 
 
@@ -17,6 +18,12 @@ async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, t
         rows = await tx.rows("unread_alerts.count", prescriber=number, raised_from=raised_from, today=today)
         counts += [build_from_row(CrossingCount, row) for row in rows]
     return counts
+
+
+async def renew_unsent(tx: Transaction, numbers: Iterable[str], *, today: date) -> None:
+    """Have tomorrow's email announce the ongoing alerts that this prescriber could not be told of."""
+    for number in numbers:
+        await tx.run("unread_alerts.renew_unsent", prescriber=number, noticed_by=today - EMAIL_PERIOD, today=today)
 
 
 async def has_viewed_any(tx: Transaction, numbers: Iterable[str], *, raised_from: date) -> bool:

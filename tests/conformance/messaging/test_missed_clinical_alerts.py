@@ -4,9 +4,11 @@ from datetime import date, timedelta
 
 import pytest
 
+from messages.account import AccountReinstated
 from messages.mail import MailAddressRestored, MailBounced
 from tests.helpers.databases import change, rows
 from tests.helpers.mail_site import MailSite, people
+from tests.helpers.merges import DECISION
 from tests.helpers.people import open_account
 from tests.helpers.records import BENZODIAZEPINE, bring, know_drugs, record
 from tests.helpers.reminders import Practice
@@ -62,6 +64,33 @@ async def test_the_email_follows_a_restoration_and_includes_the_newest_alerts(pr
 async def test_alerts_that_were_read_in_the_portal_cause_no_email(practice):
     await change(practice.store, "UPDATE clinical_alerts SET viewed_on = noticed_on")
     assert await run_days(practice, 15, 22) == {}
+
+
+@pytest.mark.parametrize(
+    ("suspended", "reinstated", "is_read", "days"),
+    [
+        (0, 6, False, [7]),
+        (0, 7, False, [8]),
+        (0, 29, False, [30]),
+        (0, 30, False, []),
+        (0, 7, True, []),
+        (1, 9, False, [1]),
+    ],
+    ids=["within the week", "after the week", "on its last day", "after its end", "read", "emailed before"],
+)
+async def test_a_reinstated_prescriber_is_told_once_of_an_ongoing_alert(
+    new_practice, suspended, reinstated, is_read, days
+):
+    practice = new_practice
+    await raise_alert(practice, "ROBIN", FIRST)
+    emails = await run_days(practice, 1, suspended)
+    await change(practice.store, "UPDATE accounts SET state = 'deactivated'")
+    if is_read:
+        await change(practice.store, "UPDATE clinical_alerts SET viewed_on = noticed_on")
+    practice.set_clock(FIRST + reinstated * DAY, 12)
+    await practice.bench.send(AccountReinstated(account_id="DR-1", **DECISION))
+    emails |= await run_days(practice, reinstated + 1, reinstated + 3)
+    assert [day for day, subjects in emails.items() if "clinical alert" in str(subjects)] == days
 
 
 async def fill_mailbox(practice, *, until):
