@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections.abc import Collection
 from datetime import date, datetime
 
 from store.contract import Transaction
@@ -22,10 +23,13 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
     return row is not None
 
 
-async def list_alerted_prescribers(tx: Transaction, patient_id: str, *, since: date) -> set[str]:
-    """Return the prescriber numbers for which a clinical alert about this patient was raised or continued since a day."""
+async def list_alert_periods(
+    tx: Transaction, patient_id: str, numbers: Collection[str], *, since: date
+) -> list[tuple[str, str]]:
+    """Return when each recent alert of one prescriber about this patient was raised, and when a fill last continued it."""
     rows = await tx.rows("work_lists.alerted", patient_id=patient_id, since=since)
-    return {row["prescriber"] for row in rows}
+    own_rows = (row for row in rows if row["prescriber"] in numbers)
+    return [(row["raised_on"], max(row["raised_on"], row["continued_on"])) for row in own_rows]
 
 
 async def list_prescribers_with_unviewed_alerts(tx: Transaction, patient_id: str) -> set[str]:

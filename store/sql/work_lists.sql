@@ -1,6 +1,7 @@
 -- name: alerted
--- The prescribers who have a patient on their list of clinical alerts. lists.alerts has the same condition.
-SELECT prescriber FROM clinical_alerts WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
+-- A patient's rows on the prescribers' lists of clinical alerts. lists.alerts has the same condition.
+SELECT prescriber, raised_on, continued_on FROM clinical_alerts
+WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
 
 -- name: unviewed
 SELECT prescriber FROM clinical_alerts WHERE patient_id = :patient_id AND viewed_on < noticed_on

@@ -16,8 +16,9 @@ from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import DECISION, ELSEWHERE, repeat_migration
 from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import load_drugs
-from tests.helpers.records import bring
+from tests.helpers.records import bring, record
 from tests.helpers.reporting_month import ReportingMonth, fill
+from tests.unit.handlers.bench import example_programme
 
 pytestmark = pytest.mark.long
 on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
@@ -198,6 +199,24 @@ async def test_each_namesake_has_a_row_that_opens_her_own_report(story):
         assert (answer.report.patient.middle_name, answer.review.is_complete) == (middle_name, True)
         await story.settle()
     assert await story.read_due_rows(95) == ()
+
+
+@pytest.mark.parametrize(("first", "second"), [("BETH", "ANN"), ("ANN", "BETH")])
+@pytest.mark.parametrize("opened", ["ANN", "BETH"])
+async def test_only_the_alerted_namesakes_report_marks_her_alert_as_viewed(story, first, second, opened):
+    story.programme = example_programme(alert_opioid_with_benzodiazepine=True)
+    for day, name in ((0, first), (61, second)):
+        await story.fill(day, ANN if name == "ANN" else BETH, days_supply=20)
+        if name == "BETH":
+            await bring(story.store, record("OPIOID", filled_on=on(day), patient=BETH, days_supply=20), now=story.now)
+            await story.settle()
+    story.now = START + 70 * DAY
+    ((patient_id,),) = await rows(story.store, "SELECT patient_id FROM clinical_alerts")
+    with_row = await story.ask("SAM", *ROBIN, patient_id=patient_id, period={"from_on": on(0), "to_on": on(65)})
+    offered = with_row.persons or [with_row.report.patient]
+    assert "BETH" in [person.middle_name for person in offered]
+    await story.review(70, opened)
+    assert await rows(story.store, "SELECT 1 FROM clinical_alerts WHERE viewed_on > ''") == [(1,)] * (opened == "BETH")
 
 
 async def test_a_patient_who_has_only_moved_keeps_one_treatment(story):
