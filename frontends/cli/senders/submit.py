@@ -24,7 +24,7 @@ from frontends.cli.app import (
     load_site_settings,
     require_broker_url,
 )
-from frontends.cli.output import print_json, progress_bar
+from frontends.cli.output import print_json, print_line, progress_bar
 from frontends.cli.replies import Report, print_reply, print_status_report
 from frontends.cli.senders.watch import send_new_files
 from frontends.command_support.files import (
@@ -79,6 +79,7 @@ def check(
         print_json(report)
     else:
         print_status_report(file.name, report)
+        print_line("This was only a check. Nothing was sent.")
     return EXIT_OK if report["status"] == "accepted" else EXIT_FAILURE
 
 

@@ -122,6 +122,7 @@ def test_every_channel_tells_the_same_status(
     for command in ("submit", "check"):
         ended, out, _ = pmp(command, "week.dat")
         assert out.startswith(f"week.dat: {status.replace('_', ' ')}. {text}")
+        assert ("Nothing was sent." in out) == (command == "check")
         assert ended == (0 if status == "accepted" else 1)
         assert json.loads(pmp(command, "week.dat", "--json")[1])["status"] == status
 
