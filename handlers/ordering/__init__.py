@@ -30,7 +30,7 @@ Read the modules in this order:
 1. ``declarations.py`` defines ``Decision`` and ``@decides``.
 2. ``ordering.py`` compares, applies and stores decisions. ``workers.consumer.outcome_writer`` calls it.
 3. ``office.py`` has simple declarations. ``accounts.py``, ``registrations.py``, ``dispensers.py`` and ``patients.py`` have the
-   others. ``tests/house/test_declared_decisions.py`` lists the message types that need none.
+   others. A test asks for the reason if a message type declares none.
 4. ``former_addresses.py`` follows changed email addresses.
 5. ``discarded_withdrawals.py`` and ``discard_emails.py`` tell people about a message that will never run.
 """
