@@ -4,8 +4,20 @@ from __future__ import annotations
 
 from collections.abc import Collection
 from datetime import date, datetime
+from typing import NamedTuple
 
 from store.contract import Transaction
+
+
+class Alert(NamedTuple):
+    """One prescriber's clinical alert about a patient ID, which namesakes may share."""
+
+    patient_id: str
+    rule: str
+    raised_on: str
+    prescriber: str
+    continued_on: str
+    """The last day on which a fill continued the alert. It is empty if an earlier release stored the alert."""
 
 
 async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, today: date, due_to: date) -> bool:
@@ -23,23 +35,33 @@ async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, 
     return row is not None
 
 
-async def list_alert_periods(
-    tx: Transaction, patient_id: str, numbers: Collection[str], *, since: date
-) -> list[tuple[str, str]]:
-    """Return when each recent alert of one prescriber about this patient was raised, and when a fill last continued it."""
+async def list_alerts(tx: Transaction, patient_id: str, numbers: Collection[str], *, since: date) -> list[Alert]:
+    """Return one prescriber's alerts about this patient that were raised or continued since a day."""
     rows = await tx.rows("work_lists.alerted", patient_id=patient_id, since=since)
-    own_rows = (row for row in rows if row["prescriber"] in numbers)
-    return [(row["raised_on"], max(row["raised_on"], row["continued_on"])) for row in own_rows]
+    return [Alert(*row) for row in rows if row["prescriber"] in numbers]
 
 
-async def list_prescribers_with_unviewed_alerts(tx: Transaction, patient_id: str) -> set[str]:
-    """Return the numbers of the prescribers who have not seen the report behind one of this patient's clinical alerts."""
-    return {row["prescriber"] for row in await tx.rows("work_lists.unviewed", patient_id=patient_id)}
+async def list_unviewed_alerts(tx: Transaction, patient_id: str, numbers: Collection[str]) -> list[Alert]:
+    """Return one prescriber's alerts about this patient whose report the prescriber has not seen."""
+    rows = await tx.rows("work_lists.unviewed", patient_id=patient_id)
+    return [Alert(*row) for row in rows if row["prescriber"] in numbers]
 
 
 async def mark_alerts_viewed(tx: Transaction, patient_id: str, prescriber: str, *, today: date) -> None:
     """Store that the prescriber has seen the report behind each of the patient's clinical alerts."""
     await tx.run("work_lists.view_alerts", patient_id=patient_id, prescriber=prescriber, today=today)
+
+
+async def mark_alert_viewed(tx: Transaction, alert: Alert, *, today: date) -> None:
+    """Store that the prescriber has seen the report behind one alert."""
+    await tx.run(
+        "work_lists.view_alert",
+        patient_id=alert.patient_id,
+        rule=alert.rule,
+        raised_on=alert.raised_on,
+        prescriber=alert.prescriber,
+        today=today,
+    )
 
 
 async def had_required_report(tx: Transaction, patient_id: str, account_id: str, *, since: datetime) -> bool:

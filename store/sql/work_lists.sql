@@ -1,13 +1,18 @@
 -- name: alerted
 -- A patient's rows on the prescribers' lists of clinical alerts. lists.alerts has the same condition.
-SELECT prescriber, raised_on, continued_on FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, continued_on FROM clinical_alerts
 WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
 
 -- name: unviewed
-SELECT prescriber FROM clinical_alerts WHERE patient_id = :patient_id AND viewed_on < noticed_on
+SELECT patient_id, rule, raised_on, prescriber, continued_on FROM clinical_alerts
+WHERE patient_id = :patient_id AND viewed_on < noticed_on
 
 -- name: view_alerts
 UPDATE clinical_alerts SET viewed_on = :today WHERE patient_id = :patient_id AND prescriber || '' = :prescriber AND viewed_on < noticed_on
+
+-- name: view_alert
+UPDATE clinical_alerts SET viewed_on = :today
+WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND prescriber || '' = :prescriber AND viewed_on < noticed_on
 
 -- name: was_required
 -- Whether a prescriber or a delegate got a required report of a patient since a moment.

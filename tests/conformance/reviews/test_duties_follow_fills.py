@@ -219,6 +219,38 @@ async def test_only_the_alerted_namesakes_report_marks_her_alert_as_viewed(story
     assert await rows(story.store, "SELECT 1 FROM clinical_alerts WHERE viewed_on > ''") == [(1,)] * (opened == "BETH")
 
 
+async def list_unread_alerts(story):
+    query = f"SELECT raised_on FROM clinical_alerts WHERE prescriber = '{DEA}' AND viewed_on = '' ORDER BY raised_on"
+    return [day for (day,) in await rows(story.store, query)]
+
+
+@pytest.mark.parametrize(("first", "second", "unread"), [("BETH", "ANN", 61), ("ANN", "BETH", 0)])
+async def test_a_report_leaves_the_other_namesakes_alert_unread(story, first, second, unread):
+    story.programme = example_programme(alert_opioid_with_benzodiazepine=True)
+    for day, patient in ((0, BETH), (61, ANN)):
+        await story.fill(day, patient, days_supply=20)
+        await bring(story.store, record(f"O{day}", filled_on=on(day), patient=patient, days_supply=20), now=story.now)
+        await story.settle()
+    for day in (62, 63):
+        await story.review(day, first)
+        assert await list_unread_alerts(story) == [str(on(unread))]
+    await story.review(64, second)
+    assert await list_unread_alerts(story) == []
+
+
+@on_sqlite
+@pytest.mark.parametrize("anns_supply", [3, 60])
+async def test_an_alert_about_many_prescribers_concerns_a_namesake_whose_supply_has_ended(story, anns_supply):
+    story.programme = example_programme(alert_prescribers=2, alert_dispensers=1)
+    await story.fill(0, BETH, days_supply=5)
+    await story.fill(28, ANN, days_supply=anns_supply)
+    await story.fill(30, BETH, prescriber=COLLEAGUE)
+    await story.review(75, "ANN")
+    assert await list_unread_alerts(story) == [str(on(30))]
+    await story.review(75, "BETH")
+    assert await list_unread_alerts(story) == []
+
+
 async def test_a_patient_who_has_only_moved_keeps_one_treatment(story):
     await story.fill(0, days_supply=60)
     await story.fill(60, ELSEWHERE)
