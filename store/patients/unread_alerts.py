@@ -20,10 +20,16 @@ async def count(tx: Transaction, numbers: Iterable[str], *, raised_from: date, t
     return counts
 
 
-async def renew_unsent(tx: Transaction, numbers: Iterable[str], *, today: date) -> None:
+async def renew_unsent(tx: Transaction, numbers: Iterable[str], *, raised_from: date, today: date) -> None:
     """Have tomorrow's email announce the ongoing alerts that this prescriber could not be told of."""
     for number in numbers:
-        await tx.run("unread_alerts.renew_unsent", prescriber=number, noticed_by=today - EMAIL_PERIOD, today=today)
+        await tx.run(
+            "unread_alerts.renew_unsent",
+            prescriber=number,
+            raised_from=raised_from,
+            noticed_by=today - EMAIL_PERIOD,
+            today=today,
+        )
 
 
 async def has_viewed_any(tx: Transaction, numbers: Iterable[str], *, raised_from: date) -> bool:
