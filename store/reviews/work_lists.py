@@ -18,6 +18,8 @@ class Alert(NamedTuple):
     prescriber: str
     continued_on: str
     """The last day on which a fill continued the alert. It is empty if an earlier release stored the alert."""
+    doubts: int
+    """For how many reasons it is uncertain."""
 
 
 async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, today: date, due_to: date) -> bool:
@@ -45,11 +47,6 @@ async def list_unviewed_alerts(tx: Transaction, patient_id: str, numbers: Collec
     """Return one prescriber's alerts about this patient whose report the prescriber has not seen."""
     rows = await tx.rows("work_lists.unviewed", patient_id=patient_id)
     return [Alert(*row) for row in rows if row["prescriber"] in numbers]
-
-
-async def mark_alerts_viewed(tx: Transaction, patient_id: str, prescriber: str, *, today: date) -> None:
-    """Store that the prescriber has seen the report behind each of the patient's clinical alerts."""
-    await tx.run("work_lists.view_alerts", patient_id=patient_id, prescriber=prescriber, today=today)
 
 
 async def mark_alert_viewed(tx: Transaction, alert: Alert, *, today: date) -> None:

@@ -1,14 +1,11 @@
 -- name: alerted
 -- A patient's rows on the prescribers' lists of clinical alerts. lists.alerts has the same condition.
-SELECT patient_id, rule, raised_on, prescriber, continued_on FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, continued_on, is_doubtful + has_doubted_fill AS doubts FROM clinical_alerts
 WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
 
 -- name: unviewed
-SELECT patient_id, rule, raised_on, prescriber, continued_on FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, continued_on, is_doubtful + has_doubted_fill AS doubts FROM clinical_alerts
 WHERE patient_id = :patient_id AND viewed_on < noticed_on
-
--- name: view_alerts
-UPDATE clinical_alerts SET viewed_on = :today WHERE patient_id = :patient_id AND prescriber || '' = :prescriber AND viewed_on < noticed_on
 
 -- name: view_alert
 UPDATE clinical_alerts SET viewed_on = :today

@@ -174,3 +174,6 @@ DELETE FROM missed_reviews
 WHERE written_on = :written_on AND NOT EXISTS (
     SELECT 1 FROM treatments AS t WHERE t.patient_id = missed_reviews.patient_id
     AND t.prescriber = missed_reviews.prescriber AND t.missed LIKE '%' || missed_reviews.written_on || '%')
+
+-- name: work_lists.view_alerts
+UPDATE clinical_alerts SET viewed_on = :today WHERE patient_id = :patient_id AND prescriber || '' = :prescriber AND viewed_on < noticed_on

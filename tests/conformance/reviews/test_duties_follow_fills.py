@@ -238,6 +238,16 @@ async def test_a_report_leaves_the_other_namesakes_alert_unread(story, first, se
     assert await list_unread_alerts(story) == []
 
 
+async def test_of_two_namesakes_in_treatment_only_the_one_at_risk_settles_the_alert(story):
+    story.programme = example_programme(alert_opioid_with_benzodiazepine=True)
+    await bring(story.store, record("OPIOID", filled_on=on(0), patient=BETH), now=story.now)
+    for patient in (ANN, BETH):
+        await story.fill(0, patient)
+    for name, unread in (("ANN", [str(on(0))]), ("BETH", [])):
+        await story.review(5, name)
+        assert await list_unread_alerts(story) == unread
+
+
 @on_sqlite
 @pytest.mark.parametrize("anns_supply", [3, 60])
 async def test_an_alert_about_many_prescribers_concerns_a_namesake_whose_supply_has_ended(story, anns_supply):
