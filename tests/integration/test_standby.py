@@ -45,7 +45,7 @@ def connect(server):
 async def store(connect, monkeypatch):
     monkeypatch.setattr(standby, "_CHECK_SECONDS", 0)
     for name in ("snapshot.PROBE_SECONDS", "health.PROBE_SECONDS", "health._PATIENCE_SECONDS"):
-        monkeypatch.setattr(f"frontends.http_api.{name}", 60)
+        monkeypatch.setattr(f"workers.monitoring.{name}", 60)
     async with open_migrated_store(connect, 0) as opened:
         yield opened
 
