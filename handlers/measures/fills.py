@@ -124,6 +124,7 @@ def parse_supplies(
                 flags=stored.marks,
                 reported_at=stored.reported_at,
                 revision=stored.revision,
+                began_as_revision=bool(stored.began_as_revision),
             )
             supplies.append(supply.owned_by(stored.owner))
     repeats = _find_repeats_of_one_day(supplies)
@@ -147,7 +148,11 @@ def _find_repeats_of_one_day(supplies: Sequence[Supply]) -> set[RecordKey]:
     if len(set(days.values())) == len(days):
         return set()
     flagged = flag_repeats(sorted(supplies, key=lambda supply: (supply.received_on, supply.key)))
-    return {one.key for one in flagged if one.is_repeat and one.same_as and days[one.same_as] == days[one.key]}
+    return {
+        record.key
+        for record in flagged
+        if record.is_repeat and record.same_as and days[record.same_as] == days[record.key]
+    }
 
 
 def build_fill(parsed: ParsedSupply, duty: ReviewDuty | None, quarter: Quarter | DateRange, state: str) -> Fill:

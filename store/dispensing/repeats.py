@@ -37,24 +37,26 @@ class RecordVersion(NamedTuple):
     """When and how a record got its current content.
 
     Args:
-        said_at: The time of the transaction (rule 49).
+        reported_at: The time of the transaction (rule 49).
         is_revision: Whether it was sent as a revision, and not as a new record.
         is_first: Whether its key had no earlier version.
+        began_as_revision: Whether the first of its earlier versions was a revision.
     """
 
     reported_at: str = ""
     is_revision: bool = False
     is_first: bool = True
+    began_as_revision: bool = False
 
     @property
     def is_unmatched(self) -> bool:
-        """Whether it is a revision that introduced its key."""
-        return self.is_revision and self.is_first
+        """Whether it is a revision that introduced its key, or a later revision of such a one."""
+        return self.is_revision and (self.is_first or self.began_as_revision)
 
     @property
     def order(self) -> tuple[str, bool]:
         """The sort key, oldest first. Within one transaction, a revision that introduced its key is the newest."""
-        return self.reported_at, self.is_unmatched
+        return self.reported_at, self.is_revision and self.is_first
 
     def revises(self, other: RecordVersion) -> bool:
         """Return whether this is a revision that was made after another record."""

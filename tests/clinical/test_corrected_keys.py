@@ -43,31 +43,30 @@ async def test_a_corrected_part_or_fill_number_counts_once(clinic, first, second
     assert (MME in await clinic.alerts()) != is_one_fill
 
 
-@pytest.mark.parametrize("later", [{"fill_number": 1, "status": "revise"}, {"zeros": "00"}], ids=["revision", "copy"])
-async def test_a_corrected_fill_number_still_counts_once_after_either_record_is_resent(clinic, later):
-    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1)
+@pytest.mark.parametrize("later", ["first revised", "first repeated", "first copied", "second revised"])
+@pytest.mark.parametrize("is_correction", [True, False])
+@pytest.mark.parametrize("number_field", ["fill_number", "partial_fill"])
+async def test_a_later_version_neither_doubles_one_fill_nor_joins_two(clinic, number_field, is_correction, later):
+    first, second = {number_field: 1}, {number_field: 2}
+    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=2, **first)
 
     async def send(zeros="", **fields):
         await clinic.fill(
-            p.OXYCONTIN_20, 40, 20, -5, prescription_number=zeros + number, refills_authorized=1, **fields
+            p.OXYCONTIN_20, 40, 20, -5, prescription_number=zeros + number, refills_authorized=2, **fields
         )
 
-    await send(fill_number=1, status="revise")
-    await send(**later)
+    await send(**second, status="revise" if is_correction else "new")
+    later_versions = {
+        "first revised": first | {"status": "revise"},
+        "first repeated": first,
+        "first copied": first | {"zeros": "00"},
+        "second revised": second | {"status": "revise"},
+    }
+    await send(**later_versions[later])
+    assert (MME in await clinic.alerts()) != is_correction
     report = await clinic.report()
-    assert ["possible_duplicate" in fill.marks for fill in report.fills] == [True, True]
-    assert report.summary.active_mme == 2 * 20 * 1.5
-    assert MME not in await clinic.alerts()
-
-
-async def test_two_fills_of_one_day_are_in_doubt_once_one_is_revised(clinic):
-    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1)
-    refill = {"prescription_number": number, "fill_number": 1}
-    await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=1, **refill)
-    await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, refills_authorized=2, status="revise", **refill)
-    report = await clinic.report()
-    assert [caution.code for caution in report.cautions] == ["possible_duplicate"]
-    assert [one.result for one in report.assessments if one.rule == MME] == ["cannot_tell"]
+    assert ["possible_duplicate" in fill.marks for fill in report.fills] == [is_correction] * 2
+    assert report.summary.active_mme == (60 if is_correction else 120)
 
 
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):

@@ -270,7 +270,14 @@ def test_a_doubted_supply_proves_only_its_first_month():
 def test_of_exempt_records_only_a_clinics_count_and_its_treatment_only_for_the_overlap(ingredient, marks, rules):
     day, known = on(0).isoformat(), known_as("drug", ingredient, "10 mg", "tablet")["known"]
     record = PatientRecord(0, "", day, "D2", "1", 0, "140", 0, "", "B", day, 14, "drug", int(not marks))
-    row = {"original": "{}", "marks": marks, "species": "01", "revision": 1, "received_on": day}
+    row = {
+        "original": "{}",
+        "marks": marks,
+        "species": "01",
+        "revision": 1,
+        "began_as_revision": None,
+        "received_on": day,
+    }
     supplies = [supply for supply in (build_alert_supply(record, row, known, UTC), fill(1, "alp")) if supply]
     assert {alert.rule for alert in find_emailed_alerts(supplies, POLICY)} == rules
 
