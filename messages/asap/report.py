@@ -163,9 +163,14 @@ _VOID_TEXTS: Mapping[Status, str] = MappingProxyType(
 )
 
 
+def is_variant(message: str, variant: str) -> bool:
+    """Return whether a fault with this message is a variant such as ``R29.rejected``. Reports name only its check."""
+    return CHECKS[variant].problem in message
+
+
 def is_void_of_rejected(message: str) -> bool:
-    """Return whether a fault is about a void that follows a rejected record. A fault does not name its check's variant."""
-    return CHECKS["R29.rejected"].what_to_do in message
+    """Return whether a fault is about a void that follows a rejected record."""
+    return is_variant(message, "R29.rejected")
 
 
 def _summarize_counts(noun: str, total: int, in_error: int, *, has_void: bool = False) -> str:

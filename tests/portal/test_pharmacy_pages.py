@@ -34,9 +34,12 @@ async def test_each_faulty_record_says_what_to_correct(portal):
     assert "smaller file" not in browser.text
 
 
-async def test_the_card_of_a_rejected_record_mentions_its_void(portal):
+@pytest.mark.parametrize("status", ["00", "01"], ids=["new record", "revision"])
+async def test_the_card_of_a_rejected_record_mentions_its_void(portal, status):
     own, browser = await contact(portal)
-    await upload(browser, own.file("1", own.record("7", DSP16=""), own.record("7", "02")))
+    if status == "01":
+        await upload(browser, own.file("0", own.record("7")))
+    await upload(browser, own.file("1", own.record("7", status, DSP16=""), own.record("7", "02")))
     assert "Warnings to review" not in browser.text
     assert "1 of 2 records was rejected, and a void follows it. Do not resubmit it unless" in browser.text
     for page in (browser.text, (await browser.open("/reports")).text):
