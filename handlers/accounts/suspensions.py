@@ -7,7 +7,6 @@ DEA registration or the state license.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from datetime import timedelta
 
 from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.change_requests import end_request
@@ -140,9 +139,9 @@ async def reinstate(context: Context, account: Account, reason: str | None) -> N
     await set_account_state(context, account, "active")
     await notify_of_access(context, account, reason=reason)
     await _notify_of_missed_changes(context, account)
-    raised_from = context.today - timedelta(days=context.policy.alert_window_days)
-    for numbers in (await reviews.load_numbers_by_account(context.tx, [account.account_id])).values():
-        await unread_alerts.renew_unsent(context.tx, numbers, raised_from=raised_from, today=context.today)
+    numbers = await reviews.load_prescriber_numbers(context.tx, account.account_id)
+    raised_from = context.policy.alerts_listed_from(context.today)
+    await unread_alerts.renew_unsent(context.tx, numbers, raised_from=raised_from, today=context.today)
     context.publish("account.reinstated", {"account_id": account.account_id})
 
 
