@@ -139,7 +139,9 @@ def _list_unlinked_zip_codes(patient: LoadedPatient) -> list[str]:
 async def _find_pairs(search: Search, patient_id: str, birth_dates: Iterable[str]) -> list[_Pair]:
     """Return a patient with each other patient about whom a clinician would get a caution."""
     similar = await search.beside([patient_id], birth_dates)
-    patient = next((one for one in search.known.values() if patient_id in (one.patient_id, one.decided_id)), None)
+    patient = next(
+        (person for person in search.known.values() if patient_id in (person.patient_id, person.decided_id)), None
+    )
     others = [search.known[match.patient_id] for match in similar[:LISTED_MAX] if match.likeness != "weak"]
     return [_Pair(patient, other) for other in others] if patient else []
 
