@@ -111,10 +111,10 @@ def check_birth_date(born_on: date, today: date) -> None:
 
 def is_day_first(texts: Iterable[str]) -> bool:
     """Return whether some dates in these texts can only have the day first, and none can only have the month first."""
-    pairs = [(int(one), int(two)) for text in texts for one, two in _NUMERIC_DATE.findall(text)]
-    return any(one > 12 for one, _ in pairs) and not any(two > 12 for _, two in pairs)
+    pairs = [(int(first), int(second)) for text in texts for first, second in _NUMERIC_DATE.findall(text)]
+    return any(first > 12 for first, _ in pairs) and not any(second > 12 for _, second in pairs)
 
 
 def depends_on_order(cell: str) -> bool:
     """Return whether the cell has a date such as 9/3/1971, which is another one if the day comes first."""
-    return any(int(one) != int(two) for one, two in _NUMERIC_DATE.findall(cell))
+    return any(int(first) != int(second) for first, second in _NUMERIC_DATE.findall(cell))

@@ -56,7 +56,11 @@ async def _select_waiting(
     context: Context, listed: Sequence[HeldCredential], unsanctioned: Collection[HeldCredential], *, has_more: bool
 ) -> set[HeldCredential]:
     """Return the registrations whose rows must wait for the whole list. ``unsanctioned`` are those whose sanction would end."""
-    expiring = {one for one in listed if is_listed_expiration(context, one) and not await _is_suspended(context, one)}
+    expiring = {
+        credential
+        for credential in listed
+        if is_listed_expiration(context, credential) and not await _is_suspended(context, credential)
+    }
     doubtful = expiring.union(unsanctioned)
     may_decide_now = not has_more and len(unsanctioned) < HELD_ACCOUNTS_MIN
     if doubtful and may_decide_now and await _is_plausible_in_worst_case(context, len(listed), len(expiring)):

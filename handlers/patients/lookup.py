@@ -132,14 +132,14 @@ class PatientLookup:
         unmerged_id = self._find_separated_id(key, record.zip, record.key) if is_separated else key
         return self._by_id.get(unmerged_id)
 
-    def owner_of_entry(self, one: ParsedRecord) -> str | None:
+    def owner_of_entry(self, entry: ParsedRecord) -> str | None:
         """Return the current patient ID of a parsed record, or None if this lookup does not cover that patient."""
-        return self._by_id.get(self.id_of_entry(one))
+        return self._by_id.get(self.id_of_entry(entry))
 
-    def id_of_entry(self, one: ParsedRecord) -> str:
+    def id_of_entry(self, entry: ParsedRecord) -> str:
         """Return the ID that the patient of a parsed record had before any merge."""
-        is_separated = one.key in self._sharers
-        return self._find_separated_id(one.key, one.zip, one.record) if is_separated else one.key
+        is_separated = entry.key in self._sharers
+        return self._find_separated_id(entry.key, entry.zip, entry.record) if is_separated else entry.key
 
     def _find_separated_id(self, key: str, zip_code: str, fill_key: RecordKey) -> str:
         return self._namesake_id_by_fill.get(fill_key) or key + hash_id_suffix(key, zip_code)

@@ -61,18 +61,18 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         self.crashed = asyncio.Event()
         """Set when RabbitMQ ends the connection with an internal error (``workers.broker.connection.DeliveryFailed``)."""
 
-    def take(self, one: Delivered) -> None:
+    def take(self, delivery: Delivered) -> None:
         """Add a delivery."""
         if self._is_closed:
             return
-        if self._held_bytes > self._held_bytes_max and len(one.body) > _SMALL_BYTES:
+        if self._held_bytes > self._held_bytes_max and len(delivery.body) > _SMALL_BYTES:
             with suppress(OSError):  # the disk is full, so the body stays in memory
-                self._spill_to_disk(one)
-                one = one._replace(body=b"")
-        self._held_bytes += len(one.body)
+                self._spill_to_disk(delivery)
+                delivery = delivery._replace(body=b"")
+        self._held_bytes += len(delivery.body)
         self.taken += 1
-        self.redelivered += one.redelivered
-        self.put_nowait(one)
+        self.redelivered += delivery.redelivered
+        self.put_nowait(delivery)
 
     def release(self, batch: Iterable[Delivered]) -> None:
         """Remove acknowledged messages."""

@@ -62,7 +62,10 @@ async def find_named_dispensers(
 ) -> list[Dispenser | None]:
     """Return each pharmacy that a failed file names, or None if it is not registered or the sender may not report for it."""
     registrations = await _look_up(context, submission.salvaged.pharmacies) if submission.salvaged else []
-    return [one.known if _is_authorized(submission, one, contact) else None for one in registrations]
+    return [
+        registration.known if _is_authorized(submission, registration, contact) else None
+        for registration in registrations
+    ]
 
 
 async def _look_up(context: AnyContext, pharmacies: Sequence[SalvagedPharmacy]) -> list[PharmacyRegistration]:

@@ -14,7 +14,7 @@ from store.dispensing.dispensers import Dispenser
 
 async def find_hidden_numbers(tx: Transaction, registered: Iterable[Dispenser]) -> Mapping[str, set[str]]:
     """Return the numbers whose fills are hidden, by the key of each dispenser that has any. Call this before the change."""
-    numbers = {one.dispenser: {*one.numbers, *one.shared_numbers} for one in registered}
+    numbers = {entry.dispenser: {*entry.numbers, *entry.shared_numbers} for entry in registered}
     if not numbers:
         return {}
     hidden = await number_holders.find_treatment_numbers(tx, set().union(*numbers.values()))

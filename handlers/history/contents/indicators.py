@@ -72,10 +72,14 @@ def build_indicators(
     return indicators
 
 
-def describe_assessment(one: RuleAssessment) -> Assessment:
+def describe_assessment(assessment: RuleAssessment) -> Assessment:
     """Return the assessment ``one`` as a report shows it."""
     # ``dispensers`` is the highest number of pharmacies on any day, and ``highest`` is the rule's own highest value.
-    pharmacies = one.dispensers if one.rule == "prescribers_and_dispensers" else None
+    pharmacies = assessment.dispensers if assessment.rule == "prescribers_and_dispensers" else None
     return Assessment(
-        rule=one.rule, result=one.result, highest=one.highest, pharmacies=pharmacies, is_complete=one.is_complete
+        rule=assessment.rule,
+        result=assessment.result,
+        highest=assessment.highest,
+        pharmacies=pharmacies,
+        is_complete=assessment.is_complete,
     )

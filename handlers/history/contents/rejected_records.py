@@ -29,14 +29,14 @@ async def warn_of_rejected_records(
     window_start = add_days(first_day, -policy.alert_window_days)
     lasting_days = {fill.record.filled_on for fill in fills if fill.supply.ends_on >= period.from_on}
     numbers = {
-        one.dispenser
-        for one in awaited
-        if one.filled_on <= last_day
+        record.dispenser
+        for record in awaited
+        if record.filled_on <= last_day
         and (
-            not one.filled_on
-            or one.filled_on >= window_start
-            or one.ends_on >= first_day
-            or one.filled_on in lasting_days
+            not record.filled_on
+            or record.filled_on >= window_start
+            or record.ends_on >= first_day
+            or record.filled_on in lasting_days
         )
     }
     if not numbers:

@@ -43,7 +43,7 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
         raise Refuse("request_unknown", "No request with this ID was found for this user.", field="request_id")
     if not request.patient_ids:
         raise Refuse("no_report", "This request did not produce a patient report.", field="request_id")
-    resolved = [await patients.resolve(context.tx, *split_patient_id(one)) for one in request.patient_ids]
+    resolved = [await patients.resolve(context.tx, *split_patient_id(patient_id)) for patient_id in request.patient_ids]
     current_ids = {patient.patient_id for patient in resolved}
     matched_ids = await _add_note_to_matches(context, current_ids)
     for current_id in sorted(current_ids):

@@ -45,7 +45,10 @@ async def load_supervisor_names(context: RequestContext) -> dict[str, str]:
     supervisors.sort(key=lambda supervisor: supervisor.name)
     name_counts = Counter(supervisor.name.casefold() for supervisor in supervisors)
     return {
-        one.id: f"{one.name} ({one.email})" if name_counts[one.name.casefold()] > 1 else one.name for one in supervisors
+        supervisor.id: f"{supervisor.name} ({supervisor.email})"
+        if name_counts[supervisor.name.casefold()] > 1
+        else supervisor.name
+        for supervisor in supervisors
     }
 
 

@@ -60,7 +60,7 @@ def list_periods(
     days: Sequence[ListedDays], from_on: date = date.min, to_on: date = date.max
 ) -> list[tuple[date, date]]:
     """Return the parts of listed periods that lie between two days."""
-    return clip_periods(((one.from_on, one.to_on) for one in days), from_on, to_on)
+    return clip_periods(((period.from_on, period.to_on) for period in days), from_on, to_on)
 
 
 @page("/reports/zero/{number}", "pharmacy")
