@@ -123,12 +123,18 @@ def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]
             has_same_quantity = fill.quantity == content.quantity
             if _belongs_to_other(fill, dispenser):
                 continue
-            if not has_same_number and is_other_patient(fill, content.patient_last_name, content.patient_born_on):
+            if not has_same_number and _is_another_patients(fill, content):
                 continue
             # A new key under a number that another dispenser has now would be that dispenser's record.
             if has_same_quantity or has_same_number or number in dispenser.numbers:
                 candidates.append(_Candidate(has_same_quantity, fill.is_active, has_same_number, number))
     return candidates
+
+
+def _is_another_patients(fill: StoredFill, content: Content) -> bool:
+    """Return whether a stored record has never been this patient's. A file from before its correction may be sent again."""
+    born_on = content.patient_born_on
+    return is_other_patient(fill, content.patient_last_name, born_on) and born_on not in fill.earlier_births.split(",")
 
 
 def _belongs_to_other(fill: StoredFill, dispenser: Dispenser) -> bool:

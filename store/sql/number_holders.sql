@@ -69,7 +69,8 @@ SELECT {d.fill_key}, d.state, d.marks, d.patient_last_name, d.patient_born_on, c
         WHERE h.number = d.dispenser AND h.state = 'held' AND h.since_seq <= d.seq
             AND NOT EXISTS (SELECT 1 FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.seq < h.since_seq)
         ORDER BY h.since_seq DESC LIMIT 1),
-    (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner
+    (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner,
+    (SELECT group_concat(DISTINCT v.patient_born_on) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births
 FROM json_each(:fills) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
     AND d.fill_number = asked.value ->> 3 AND d.partial_fill = asked.value ->> 4
@@ -80,7 +81,8 @@ SELECT {d.fill_key}, d.state, d.marks, d.patient_last_name, d.patient_born_on, c
         WHERE h.number = d.dispenser AND h.state = 'held' AND h.since_seq <= d.seq
             AND (SELECT count(*) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.seq < h.since_seq) = 0
         ORDER BY h.since_seq DESC LIMIT 1),
-    (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner
+    (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner,
+    (SELECT string_agg(DISTINCT v.patient_born_on, ',') FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births
 FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
     SELECT {fill_key}, state, marks, patient_last_name, patient_born_on, seq FROM dispensations
     WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2

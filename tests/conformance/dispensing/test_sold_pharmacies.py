@@ -101,6 +101,14 @@ async def test_another_patient_s_fill_with_the_same_key_is_not_lost(sale):
     assert counts_above_zero(await sale.submit(NEW, fill(12, PAT07="ALDER", PAT18="19700101"))) == {"stored": 1}
 
 
+async def test_a_record_whose_patient_was_corrected_does_not_return_under_the_new_number(sale):
+    await sale.submit(OLD, fill(12, status=REVISE, PAT07="ALDER", PAT18="19700101"))
+    await sale.renumber(NEW)
+    report = await sale.submit(NEW, fill(12))
+    assert faults(report) == [("R34", "warning", "RX12")]
+    assert await sale.active() == [(OLD, "RX12", 10)]
+
+
 async def test_a_revised_quantity_is_pointed_out_across_the_sale(sale):
     await sale.renumber(NEW)
     assert ("R32", "warning", "RX12") in faults(await sale.submit(NEW, fill(12, status=REVISE, DSP09="20")))
