@@ -36,6 +36,8 @@ class Match:
     """How sure it is that this is the same person as another patient in the result."""
     verdict: ComparisonResult | None = None
     """The comparison result, which says which fields agree and which differ."""
+    fits_search: bool = False
+    """Whether nothing differs from the search. Even so, records that fit several namesakes are not ``is_exact``."""
 
     def shown(self, no: int) -> ListedPerson:
         """Return what the user sees of this patient. ``no`` is the patient's number in the list."""
@@ -47,7 +49,7 @@ class Match:
             date_of_birth=date.fromisoformat(identity.born_on),
             gender=identity.gender,
             town=self.town,
-            is_exact=self.is_exact,
+            is_exact=self.is_exact or self.fits_search,
             middle_name=self.middle_name,
             animal_name=self.animal_name,
             likeness=self.likeness,

@@ -238,6 +238,16 @@ async def test_a_report_leaves_the_other_namesakes_alert_unread(story, first, se
     assert await list_unread_alerts(story) == []
 
 
+@pytest.mark.parametrize(("zip_code", "is_exact"), [(None, True), ("06511", False)])
+async def test_fills_that_fit_both_namesakes_are_not_offered_as_differing_from_the_search(story, zip_code, is_exact):
+    for patient in (ANN, BETH, {}):
+        await story.fill(0, patient)
+    answer = await story.ask("SAM", *ROBIN, zip=zip_code)
+    assert {person.middle_name: person.is_exact for person in answer.persons} == dict.fromkeys(
+        ("ANN", "BETH", ""), is_exact
+    )
+
+
 async def test_of_two_namesakes_in_treatment_only_the_one_at_risk_settles_the_alert(story):
     story.programme = example_programme(alert_opioid_with_benzodiazepine=True)
     await bring(story.store, record("OPIOID", filled_on=on(0), patient=BETH), now=story.now)
