@@ -17,7 +17,7 @@ async def configure(world: World, *, has_alerts: bool = True, merges: bool = Tru
 
 
 async def wait(world: World, *, days: int = 1) -> None:
-    """Let days pass. To save time, the jobs run only on the first and the last."""
-    for day in sorted({world.today + DAY, world.today + days * DAY}):
+    """Let days pass. To save time, the jobs run only on the first two and the last. The second emails what the first found."""
+    for day in [world.today + number * DAY for number in sorted({1, min(2, days), days})]:
         await world.begin_day(day)
         await world.project()
