@@ -40,18 +40,18 @@ class RecordVersion(NamedTuple):
         reported_at: The time of the transaction (rule 49).
         is_revision: Whether it was sent as a revision, and not as a new record.
         is_first: Whether its key had no earlier version.
-        began_as_revision: Whether the first of its earlier versions was a revision.
+        began_as_new: Whether the first of its earlier versions was a new record.
     """
 
     reported_at: str = ""
     is_revision: bool = False
     is_first: bool = True
-    began_as_revision: bool = False
+    began_as_new: bool = False
 
     @property
     def is_unmatched(self) -> bool:
         """Whether it is a revision that introduced its key, or a later revision of such a one."""
-        return self.is_revision and (self.is_first or self.began_as_revision)
+        return self.is_revision and not self.began_as_new
 
     @property
     def order(self) -> tuple[str, bool]:

@@ -1,13 +1,13 @@
 -- name: of_keys sqlite
 -- Rule 88: The active records of some patient keys between two days. This needs one index search for each key and month.
-SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_revision}
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE m.month >= :from_month AND m.month <= :to_month AND r.month = m.month AND r.patient_key = k.value
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND {d.fill_key = r.fill_key} AND d.state = 'active'
 LIMIT :limit
 
 -- name: of_keys postgres
-SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_revision}
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 JOIN record_months AS m ON m.month >= :from_month AND m.month <= :to_month
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value
@@ -60,7 +60,7 @@ FROM projections WHERE name = 'treatments'
 
 -- name: unread
 -- Rule 90: The newest records of all people. The projection has not read these records yet.
-SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_revision}
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_new}
 FROM dispensations AS d
 WHERE seq > :after AND seq <= :upto AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 
@@ -70,7 +70,7 @@ SELECT received_at FROM inbox WHERE seq = :seq UNION ALL SELECT received_at FROM
 
 -- name: of_prescriber sqlite
 -- Rules 100, 102: The active records of a month under a prescriber's numbers.
-SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_revision}
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM patient_records AS r INDEXED BY patient_records_by_prescriber CROSS JOIN dispensations AS d
 WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers)) AND r.prescriber <> ''
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on
@@ -78,7 +78,7 @@ WHERE r.month = :month AND r.prescriber IN (SELECT value FROM json_each(:numbers
 
 -- name: of_prescriber postgres
 -- The subquery hides the month from the planner. A month that is newer than the statistics would look empty, and be read whole.
-SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_revision}
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM jsonb_array_elements_text(CAST(:numbers AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = (SELECT CAST(:month AS bigint))
     AND prescriber = k.value AND prescriber <> '' OFFSET 0) AS r
@@ -88,7 +88,7 @@ WHERE d.state = 'active' AND r.filled_on >= :from_on AND r.filled_on <= :to_on
 -- name: of_dispenser
 -- Rule 100: The newest active records of a pharmacy. The subquery hides the limit from PostgreSQL's planner, which
 -- would read and sort the whole period if it expected fewer records than the limit.
-SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_revision}
+SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM dispensations AS d
 WHERE d.state || ' ' || d.dispenser = 'active ' || :dispenser AND d.filled_on >= :from_on AND d.filled_on <= :to_on
 ORDER BY d.filled_on DESC LIMIT (SELECT CAST(:limit AS bigint))

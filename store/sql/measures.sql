@@ -14,7 +14,7 @@ FROM jsonb_each_text(CAST(:months AS jsonb)) AS m
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
     r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, r.sold_on,
     d.species, d.payment_type, d.marks, d.original,
-    d.patient_born_on, d.patient_gender, d.said_at, d.revision, {d.began_as_revision}
+    d.patient_born_on, d.patient_gender, d.said_at, d.revision, {d.began_as_new}
 FROM json_each(:ranges) AS k CROSS JOIN json_each(:months) AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_key < k.value
     AND (r.filled_on <= :last_on AND (r.days_supply >= m.value OR r.days_supply = 0) OR r.written_on BETWEEN :first_on AND :last_on)
@@ -24,7 +24,7 @@ WHERE r.month = CAST(m.key AS INTEGER) AND r.patient_key >= k.key AND r.patient_
 SELECT r.month, r.patient_key, r.filled_on, r.dispenser, r.prescription_number, r.fill_number, r.quantity, r.partial_fill,
     r.zip, r.prescriber, r.written_on, r.days_supply, r.product_id, r.has_duty, r.is_imported, r.sold_on,
     d.species, d.payment_type, d.marks, d.original,
-    d.patient_born_on, d.patient_gender, d.said_at, d.revision, {d.began_as_revision}
+    d.patient_born_on, d.patient_gender, d.said_at, d.revision, {d.began_as_new}
 FROM jsonb_each_text(CAST(:ranges AS jsonb)) AS k CROSS JOIN jsonb_each_text(CAST(:months AS jsonb)) AS m
 CROSS JOIN LATERAL (SELECT * FROM patient_records
     WHERE month = CAST(m.key AS bigint) AND patient_key >= k.key AND patient_key < k.value

@@ -78,25 +78,25 @@ CROSS JOIN LATERAL (SELECT {fill_patient}
 
 -- name: born_on sqlite
 -- The records with a birth date: one index search for each of some messages, and a part of the index for each span.
-SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_revision}
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_new}
 FROM json_each(:seqs) AS m CROSS JOIN dispensations AS d
 WHERE d.seq = m.value AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 UNION ALL
-SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_revision}
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_new}
 FROM json_each(:spans) AS s CROSS JOIN dispensations AS d
 WHERE d.seq >= s.value ->> 0 AND d.seq <= s.value ->> 1
     AND patient_born_on = :born_on AND state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 
 -- name: born_on postgres
-SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_revision}
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_new}
 FROM jsonb_array_elements_text(CAST(:seqs AS jsonb)) AS m(value)
-CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at
+CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at, basis
     FROM dispensations WHERE seq = CAST(m.value AS bigint) AND patient_born_on = :born_on OFFSET 0) AS d
 WHERE state = 'active' AND filled_on >= :from_on AND filled_on <= :to_on
 UNION ALL
-SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_revision}
+SELECT {fill}, payment_type, original, state, revision, received_on, said_at, {d.began_as_new}
 FROM jsonb_array_elements(CAST(:spans AS jsonb)) AS s(value)
-CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at
+CROSS JOIN LATERAL (SELECT {fill}, payment_type, original, state, revision, received_on, said_at, basis
     FROM dispensations WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
         AND EXISTS (SELECT 1 FROM inbox WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint)
             UNION ALL SELECT 1 FROM origins WHERE seq >= CAST(s.value ->> 0 AS bigint) AND seq <= CAST(s.value ->> 1 AS bigint))

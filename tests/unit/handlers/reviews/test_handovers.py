@@ -275,7 +275,7 @@ def test_of_exempt_records_only_a_clinics_count_and_its_treatment_only_for_the_o
         "marks": marks,
         "species": "01",
         "revision": 1,
-        "began_as_revision": None,
+        "began_as_new": None,
         "received_on": day,
     }
     supplies = [supply for supply in (build_alert_supply(record, row, known, UTC), fill(1, "alp")) if supply]
