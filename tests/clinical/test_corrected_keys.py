@@ -69,6 +69,18 @@ async def test_a_later_version_neither_doubles_one_fill_nor_joins_two(clinic, nu
     assert report.summary.active_mme == (60 if is_correction else 120)
 
 
+@pytest.mark.parametrize("is_correction", [True, False])
+@pytest.mark.parametrize("number_field", ["fill_number", "partial_fill"])
+async def test_a_revised_quantity_neither_doubles_one_fill_nor_joins_two(clinic, number_field, is_correction):
+    fields = {"refills_authorized": 2, number_field: 1}
+    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, **fields)
+    fields |= {"prescription_number": number, number_field: 2}
+    await clinic.fill(p.OXYCONTIN_20, 40, 20, -5, status="revise" if is_correction else "new", **fields)
+    await clinic.fill(p.OXYCONTIN_20, 50, 20, -5, status="revise", **fields)
+    assert (MME in await clinic.alerts()) != is_correction
+    assert (await clinic.report()).summary.active_mme == (75 if is_correction else 135)
+
+
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     number = await clinic.fill(p.OXYCONTIN_20, 20, 30, -5, partial_fill=1)
     await clinic.fill(p.OXYCONTIN_20, 40, 30, -2, partial_fill=2, prescription_number=number)
