@@ -56,14 +56,11 @@ def _was_left_unopened(diary: Diary, search: Search, record: Record) -> bool:
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
-    """The searched name has records of its own, its report without a sex has been emptied, or it is also a namesake's."""
+    """The searched name has records of its own, or it is also a namesake's."""
     if search.name != record.name:
         # The searched name fits both a woman and a man, and fills without a sex may be either's.
         fits_two = {one.sex for one in diary.active_records if one.name == record.name} == {"F", "M", "U"}
         return fits_two or any(version.name == search.name for version in diary.versions)
-    is_emptied = all(diary.records[shown.no].state != "active" and shown.sex == "U" for shown in search.shown)
-    if search.shown and is_emptied and record.sex != "U":
-        return True
     has_namesake = any(one.name == record.name and one.form.patient != record.form.patient for one in diary.versions)
     if has_namesake and search.shown and all(shown.name != record.name for shown in search.shown):
         return True
