@@ -149,6 +149,16 @@ async def test_a_report_covers_only_the_namesake_whom_it_shows(story, opened, pr
 
 
 @on_sqlite
+async def test_opening_a_new_namesakes_report_does_not_undo_that_days_review(story):
+    await story.fill(1, ANN, days_supply=90)
+    await story.review(40)
+    await story.fill(40, ANN)
+    await story.fill(40, BETH, prescriber=COLLEAGUE)
+    await story.review(40, "BETH")
+    assert await story.list_missed() == [1]
+
+
+@on_sqlite
 @pytest.mark.parametrize(
     ("other", "zip_code", "is_missed"),
     [
