@@ -49,12 +49,17 @@ class _KnownFills:
     def remember(self, record: SentRecord, number: str) -> None:
         """Add a record, because a later one of the same message may repeat it under another number."""
         content = record.content
-        self._records_by_fill.setdefault(_identify_fill(content, number), {})[content.quantity] = StoredFill(
+        records = self._records_by_fill.setdefault(_identify_fill(content, number), {})
+        before = records.get(content.quantity)
+        if before and before.is_active and record.status == "new":  # A duplicate changes nothing.
+            return
+        records[content.quantity] = StoredFill(
             content.quantity,
             is_active=record.status != "void",
             patient_last_name=content.patient_last_name,
             patient_born_on=content.patient_born_on,
             owner=record.dispenser.dispenser,
+            earlier_births=f"{before.earlier_births},{before.patient_born_on}" if before else "",
         )
 
 
@@ -123,7 +128,7 @@ def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]
             has_same_quantity = fill.quantity == content.quantity
             if _belongs_to_other(fill, dispenser):
                 continue
-            if not has_same_number and _is_another_patients(fill, content):
+            if not has_same_number and _is_another_patients(fill, record):
                 continue
             # A new key under a number that another dispenser has now would be that dispenser's record.
             if has_same_quantity or has_same_number or number in dispenser.numbers:
@@ -131,10 +136,15 @@ def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]
     return candidates
 
 
-def _is_another_patients(fill: StoredFill, content: Content) -> bool:
-    """Return whether a stored record has never been this patient's. A file from before its correction may be sent again."""
-    born_on = content.patient_born_on
-    return is_other_patient(fill, content.patient_last_name, born_on) and born_on not in fill.earlier_births.split(",")
+def _is_another_patients(fill: StoredFill, record: SentRecord) -> bool:
+    """Return whether a stored record has never been this patient's. A file from before its correction may be sent again.
+
+    A void in such a file was meant for the wrong patient's record, so it must not remove the corrected one.
+    """
+    content = record.content
+    if record.status != "void" and content.patient_born_on in fill.earlier_births.split(","):
+        return False
+    return is_other_patient(fill, content.patient_last_name, content.patient_born_on)
 
 
 def _belongs_to_other(fill: StoredFill, dispenser: Dispenser) -> bool:

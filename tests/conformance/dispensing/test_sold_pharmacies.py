@@ -23,6 +23,7 @@ NPI, NCPDP, OTHER_NPI = "1234567893", "0700004", "1245319599"
 ENTRY = {"npi": NPI, "ncpdp": NCPDP, "name": "EXAMPLE PHARMACY", "dispenser_kind": "pharmacy", "contact_email": CONTACT}
 OTHER_ENTRY = {"npi": OTHER_NPI, "ncpdp": None, "name": "OTHER PHARMACY", "contact_email": "other@example.org"}
 REVISE, VOID = "01", "02"
+ALDER = {"PAT07": "ALDER", "PAT18": "19700101"}
 
 
 class Sale(ReportingMonth):
@@ -98,15 +99,33 @@ async def test_one_file_with_a_fill_under_both_numbers_stores_it_once(sale):
 
 async def test_another_patient_s_fill_with_the_same_key_is_not_lost(sale):
     await sale.renumber(NEW)
-    assert counts_above_zero(await sale.submit(NEW, fill(12, PAT07="ALDER", PAT18="19700101"))) == {"stored": 1}
+    assert counts_above_zero(await sale.submit(NEW, fill(12, **ALDER))) == {"stored": 1}
 
 
 async def test_a_record_whose_patient_was_corrected_does_not_return_under_the_new_number(sale):
-    await sale.submit(OLD, fill(12, status=REVISE, PAT07="ALDER", PAT18="19700101"))
+    await sale.submit(OLD, fill(12, status=REVISE, **ALDER))
     await sale.renumber(NEW)
     report = await sale.submit(NEW, fill(12))
     assert faults(report) == [("R34", "warning", "RX12")]
     assert await sale.active() == [(OLD, "RX12", 10)]
+
+
+@pytest.mark.parametrize(
+    "resent",
+    [
+        pytest.param([fill(12, status=VOID)], id="void"),
+        pytest.param([fill(12), fill(12, status=VOID)], id="wrong record and its void"),
+        pytest.param([fill(12), fill(12, **ALDER)], id="wrong record first"),
+        pytest.param([fill(12, **ALDER), fill(12)], id="wrong record last"),
+        pytest.param([fill(12, status=REVISE, **ALDER), fill(12)], id="wrong record after a revision"),
+    ],
+)
+async def test_a_wrong_patient_s_resent_records_neither_remove_nor_double_the_corrected_one(sale, resent):
+    await sale.submit(OLD, fill(12, status=VOID), fill(12, **ALDER))
+    await sale.renumber(NEW)
+    await sale.submit(NEW, *resent)
+    active = "SELECT dispenser, patient_last_name FROM dispensations WHERE state = 'active'"
+    assert await rows(sale.store, active) == [(OLD, "ALDER")]
 
 
 async def test_a_revised_quantity_is_pointed_out_across_the_sale(sale):
