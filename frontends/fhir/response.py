@@ -152,10 +152,8 @@ def _advise_on_search(persons: Sequence[ListedPerson]) -> str:
     exact_matches = [person for person in persons if person.is_exact]
     if not exact_matches:
         return "There is no exact match. Check the name and date of birth, and omit the ZIP code if the patient may have moved."
-    if len(exact_matches) == 1:
-        return (
-            "Another record has one of the patient's other names. Request each name separately, without the ZIP code."
-        )
+    if len(exact_matches) == 1:  # Another record has one of the other names, or the match fits several namesakes.
+        return "Another record may be this patient's. If you sent several names, request each separately, without the ZIP code."
     helpful_criteria = []
     for field, criterion in _DISTINGUISHING_FIELDS.items():
         values = {getattr(person, field) for person in exact_matches}

@@ -101,7 +101,7 @@ async def test_a_maiden_name_at_a_former_address_is_not_left_out(ehr):
     names = [name("Example", "Robin"), name("Quince", "Robin", use="maiden")]
     answer = await ehr.ask(name=names, address=[{"postalCode": "06103"}])
     assert result(answer) == LINK
-    assert "Request each name separately" in str(answer)
+    assert "request each separately" in str(answer)
 
 
 @pytest.mark.long

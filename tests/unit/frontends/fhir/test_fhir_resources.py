@@ -161,6 +161,11 @@ def test_a_choice_between_equal_names_says_what_differs():
     assert "differ in ID number" in json.dumps(answered("choose", persons=persons))
 
 
+def test_a_choice_with_one_exact_match_does_not_assume_that_other_names_were_sent():
+    persons = tuple(ListedPerson(**BILL | {"no": no}, is_exact=no == 1) for no in (1, 2, 3))
+    assert "If you sent several names" in json.dumps(answered("choose", persons=persons))
+
+
 WRITTEN_ON = TODAY - timedelta(days=40)
 UNDATED = {"marks": ("written_on_unknown",)}
 
