@@ -220,6 +220,18 @@ async def test_a_clinical_alert_leads_to_the_report(tmp_path):
         assert "90 MME/day" in (await browser.press("View report")).text
 
 
+async def test_a_namesakes_report_does_not_say_that_the_others_alert_is_cleared(tmp_path):
+    async with portal_in(tmp_path, programme={"alert_daily_mme": 50}) as portal:
+        doctor = await treats_maria(portal, quantity="180", patient={"middle_name": "ANN"})
+        await fills(portal, doctor, "Maria", "Quillfeather", patient={"middle_name": "BETH", "zip": "06360"})
+        await portal.catch_up()
+        browser = await (await portal.browser(doctor)).open("/to-do")
+        await browser.follow("View clinical alerts")
+        await browser.press("View report")
+        assert "shares this reminder." in (await browser.press("View report", {"Patient": "Maria Beth"})).text
+        assert "View clinical alerts" in (await browser.open("/to-do")).text
+
+
 async def test_a_search_never_counts_for_another_supervisor_than_the_chosen_one(portal, doctor):
     other, delegate = await portal.person(), await portal.person(DELEGATE, supervisor=doctor)
     await portal.does(DelegateLinked, delegate=delegate.email, supervisor=other.email, by="supervisor")

@@ -1,7 +1,7 @@
 """Lead a prescriber to each of the patients who share one row of the due reviews or clinical alerts (rule 105).
 
 Suppose that a prescriber has two patients named Ana Rivera with the same date of birth. The list has one row for both,
-and the first report removes it. "Next patient" therefore leads to the other Ana Rivera before it moves on.
+and the first report may remove it. "Next patient" therefore leads to the other Ana Rivera before it moves on.
 """
 
 from __future__ import annotations
@@ -50,5 +50,5 @@ def offer_namesake(
         left=(step.left or 0) + len(namesakes),
         name=patient_name(person),
         values=build_row_values(patient, place.cursor) | {"viewed": viewed},
-        note="Another patient with this name and date of birth shares this reminder, which is now cleared.",
+        note="Another patient with this name and date of birth shares this reminder.",
     )
