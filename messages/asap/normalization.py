@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Callable, Mapping, Sequence
-from functools import cache
+from functools import cache, lru_cache
 from types import MappingProxyType
 from typing import Final
 
@@ -81,6 +81,7 @@ def _normalize_phone(text: str) -> str:
 def _build_identifier_normalizer(is_valid: Callable[[str], bool]) -> Fold:
     """Return a function that removes punctuation from an identifier, but only if the result is valid."""
 
+    @lru_cache(maxsize=1024)  # The same prescribers recur, and a check digit is slow to verify.
     def normalize(text: str) -> str:
         number = normalize_identifier(text)
         return number if is_valid(number) else text
