@@ -159,6 +159,15 @@ async def test_a_colleagues_search_for_a_twin_ends_only_an_excuse_that_fits_both
     assert await count_missed_reviews(office, "SAM") == missed
 
 
+async def test_a_search_for_a_twin_does_not_end_the_excuse_of_the_patients_own_name(office):
+    await open_account(office.store, "COLLEAGUE", dea="AB1234563")
+    await office.ask("SAM", "Maria", "Tansy", BORN_ON)
+    await prescribe(office, ("Maria", "Tansy", BORN_ON), gender="U")
+    await add_history(office, ("Marie", "Tansy", BORN_ON), gender="M")
+    await office.ask("COLLEAGUE", "Marie", "Tansy", BORN_ON)
+    assert await count_missed_reviews(office, "SAM") == 0
+
+
 async def test_a_spelling_that_other_patients_have_may_be_a_twin_s_name(office):
     for last_name in ("Ashgrove", "Quillon", "Vantreese"):
         await office.fills("Daniela", last_name, "1971-02-03")
