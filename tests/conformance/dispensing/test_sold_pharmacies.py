@@ -102,6 +102,19 @@ async def test_another_patient_s_fill_with_the_same_key_is_not_lost(sale):
     assert counts_above_zero(await sale.submit(NEW, fill(12, **ALDER))) == {"stored": 1}
 
 
+@pytest.mark.parametrize(
+    ("before", "quantity", "patients"),
+    [([], {}, ["ALDER"]), ([], {"DSP09": "7"}, ["ALDER", "EXAMPLE"]), (["00", VOID], {}, ["ALDER", "EXAMPLE"])],
+    ids=["same key", "another quantity", "a record of its own"],
+)
+async def test_a_revision_corrects_the_patient_across_the_sale(sale, before, quantity, patients):
+    await sale.renumber(NEW)
+    for status in (*before, REVISE):
+        await sale.submit(NEW, fill(12, status=status, **ALDER | quantity))
+    active = await rows(sale.store, "SELECT patient_last_name FROM dispensations WHERE state = 'active' ORDER BY 1")
+    assert [name for (name,) in active] == patients
+
+
 async def test_a_record_whose_patient_was_corrected_does_not_return_under_the_new_number(sale):
     await sale.submit(OLD, fill(12, status=REVISE, **ALDER))
     await sale.renumber(NEW)
