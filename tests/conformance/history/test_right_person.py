@@ -37,7 +37,7 @@ async def test_rule_82_namesakes_are_a_choice_and_records_that_fit_both_are_name
     assert [(one.middle_name, one.is_exact) for one in listed.persons] == [
         ("ELENA", True),
         ("ISABEL", True),
-        ("", False),
+        ("", True),
     ]
     assert len((await office.choose("ADA", listed, 2)).report.fills) == 2
     answer = await office.ask("ADA", *MARIA, middle_name="E")
