@@ -59,7 +59,7 @@ class _KnownFills:
             patient_last_name=content.patient_last_name,
             patient_born_on=content.patient_born_on,
             owner=record.dispenser.dispenser,
-            earlier_births=f"{before.earlier_births},{before.patient_born_on}" if before else "",
+            earlier_births=before.earlier_births | {before.patient_born_on} if before else frozenset(),
         )
 
 
@@ -145,7 +145,7 @@ def _is_another_patients(fill: StoredFill, record: SentRecord) -> bool:
     A void in such a file was meant for the wrong patient's record, so it must not remove the corrected one.
     """
     content = record.content
-    if record.status != "void" and content.patient_born_on in fill.earlier_births.split(","):
+    if record.status != "void" and content.patient_born_on in fill.earlier_births:
         return False
     return is_other_patient(fill, content.patient_last_name, content.patient_born_on)
 

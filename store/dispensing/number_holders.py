@@ -53,8 +53,8 @@ class StoredFill(NamedTuple):
     patient_last_name: str
     patient_born_on: str
     owner: str
-    earlier_births: str = ""
-    """The birth dates in its earlier versions, separated by commas."""
+    earlier_births: frozenset[str] = frozenset()
+    """The birth dates in its earlier versions."""
 
 
 FillId = tuple[str, str, str, int, int]
@@ -238,7 +238,7 @@ async def load_fills(tx: Transaction, fills: Collection[FillId]) -> defaultdict[
                 patient_last_name=row["patient_last_name"],
                 patient_born_on=row["patient_born_on"],
                 owner=row["owner"],
-                earlier_births=row["earlier_births"] or "",
+                earlier_births=frozenset((row["earlier_births"] or "").split(",")),
             )
     return stored
 
