@@ -13,7 +13,7 @@ from handlers.program.dates import earliest_days
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles, standard_roles
 from handlers.reviews.projection import read_patient_record
-from handlers.reviews.renamed import find_possible_renames, group_renamed_patients
+from handlers.reviews.renamed import load_renamed_ids
 from handlers.reviews.schedules import load_scheduled_fills
 from handlers.reviews.shared_courses import load_namesakes, split_shared_courses
 from handlers.reviews.treatments import build_course
@@ -99,8 +99,7 @@ async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecor
 
 async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> dict[_Prescribing, set[str]]:
     """Return the missed reviews of these fills' patients, each with its courses' first days. Exempt prescribers have none."""
-    groups = await group_renamed_patients(tx, await find_possible_renames(tx, {fill.patient_id for fill in fills}))
-    group_by_id = {patient_id: group for group in groups for patient_id in group}
+    group_by_id = await load_renamed_ids(tx, {fill.patient_id for fill in fills})
     first_days = [((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills]
     # After a change of name, only the earlier name's treatment has the missed review, and it may have ended since.
     first_days += [
