@@ -54,9 +54,9 @@ class RecordVersion(NamedTuple):
         return self.is_revision and not self.began_as_new
 
     @property
-    def order(self) -> tuple[str, bool]:
-        """The sort key, oldest first. Within one transaction, a revision that introduced its key is the newest."""
-        return self.reported_at, self.is_revision and self.is_first
+    def order(self) -> tuple[str, bool, bool]:
+        """The sort key, oldest first. In one transaction, a key's first version is oldest if new, and newest if a revision."""
+        return self.reported_at, self.is_revision or not self.is_first, self.is_revision and self.is_first
 
     def revises(self, other: RecordVersion) -> bool:
         """Return whether this is a revision that was made after another record."""
