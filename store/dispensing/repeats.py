@@ -39,8 +39,8 @@ class RecordVersion(NamedTuple):
     Args:
         reported_at: The time of the transaction (rule 49).
         is_revision: Whether it was sent as a revision, and not as a new record.
-        is_first: Whether its key had no earlier version.
-        began_as_new: Whether the first of its earlier versions was a new record.
+        is_first: Whether its key had no earlier version. This orders the records of one transaction.
+        began_as_new: Whether its fill was reported in its own right, and not to correct the number of another fill.
     """
 
     reported_at: str = ""
@@ -50,7 +50,7 @@ class RecordVersion(NamedTuple):
 
     @property
     def is_unmatched(self) -> bool:
-        """Whether it is a revision that introduced its key, or a later revision of such a one."""
+        """Whether it is a revision that may have corrected the number of another fill."""
         return self.is_revision and not self.began_as_new
 
     @property
@@ -125,6 +125,11 @@ async def load_changed_records(
     """
     rows = await tx.rows("repeats.changed_since", prescriptions=json.dumps(list(prescriptions)), seq=seq)
     return {read_fill_key(row): row["said_at"] for row in rows}
+
+
+async def insert_rejected_new(tx: Transaction, keys: Collection[tuple[str, ...]], reported_at: str) -> None:
+    """Store that the fills with these ``correction_key`` values were reported as new, although their records were rejected."""
+    await tx.insert_all("repeats.insert_rejected_new", [(*key, reported_at) for key in sorted(keys)])
 
 
 async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:

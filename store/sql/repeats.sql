@@ -60,3 +60,7 @@ SELECT repeat_warnings FROM submissions WHERE seq = :seq
 
 -- name: put_emailed_warnings
 UPDATE submissions SET repeat_warnings = :warnings WHERE seq = :seq
+
+-- name: insert_rejected_new
+INSERT INTO rejected_new_records (dispenser, prescription_number, filled_on, fill_number, partial_fill, said_at)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :said_at) ON CONFLICT DO NOTHING

@@ -81,6 +81,12 @@ async def test_a_revised_quantity_neither_doubles_one_fill_nor_joins_two(clinic,
     assert (await clinic.report()).summary.active_mme == (75 if is_correction else 135)
 
 
+async def test_a_revision_of_the_quantity_strength_and_prescriber_counts_once(clinic):
+    number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5)
+    await clinic.fill(p.OXYCONTIN_30, 30, 20, -5, prescription_number=number, prescriber=1, status="revise")
+    assert (await clinic.report()).summary.active_mme == 30 / 20 * 30 * 1.5
+
+
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     number = await clinic.fill(p.OXYCONTIN_20, 20, 30, -5, partial_fill=1)
     await clinic.fill(p.OXYCONTIN_20, 40, 30, -2, partial_fill=2, prescription_number=number)

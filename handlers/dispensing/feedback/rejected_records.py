@@ -3,21 +3,28 @@
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Collection, Container, Iterable, Sequence
+from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from itertools import chain
+from operator import attrgetter
+from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.checks.comparison import SentRecord
 from handlers.dispensing.feedback.last_words import Goal, find_goals, read_valid_values
 from handlers.dispensing.feedback.waiting_reports import warn_reports
+from handlers.patients.keys import Person, patient_key
 from messages.asap.dispensing import COMPOUND
 from messages.dispensation import DispensationRecordSubmitted
 from store.contract import Transaction
-from store.dispensing import submissions
+from store.dispensing import repeats, stored_fills, submissions
 from store.dispensing.awaited_changes import AwaitedChange, Change, build_awaited_change
 from store.dispensing.error_subjects import AwaitedFill
 from store.dispensing.order import MessageStamp
-from store.dispensing.submissions import OpenError, StoredRecord
+from store.dispensing.submissions import OpenError, StoredRecord, correction_key
+from store.fill_rows import PATIENT_COLUMN_NAMES
+from store.reviews import treatments
+
+_get_patient: Final = attrgetter(*PATIENT_COLUMN_NAMES)
 
 
 async def open_errors(
@@ -38,6 +45,9 @@ async def open_errors(
         return
     matching = await _load_matching(context.tx, errors, numbers)
     on_record = dict.fromkeys(chain.from_iterable(matching.values()))
+    accepted = list(accepted)
+    own_errors = [error for error in errors if error.sent_under not in foreign_numbers]
+    await _remember_new(context.tx, own_errors, accepted, matching, created_at)
     goals = await find_goals(context.tx, errors, accepted, on_record, MessageStamp(created_at, context.seq))
     sent_quantities = defaultdict(list)
     for error in errors:
@@ -67,6 +77,24 @@ async def open_errors(
         is_single=isinstance(context.message, DispensationRecordSubmitted),
     )
     await warn_reports(context, fills)
+
+
+async def _remember_new(
+    tx: Transaction,
+    errors: Iterable[OpenError],
+    accepted: Sequence[SentRecord],
+    matching: Mapping[tuple[str, ...], Sequence[StoredRecord]],
+    created_at: str,
+) -> None:
+    """Let a revision that follows a rejected new record count as a fill of its own (rule 93)."""
+    revised = {correction_key(sent.content): sent.line for sent in reversed(accepted) if sent.status == "revise"}
+    new = (error for error in errors if error.awaited.status == "new")
+    keys = {error.key for error in new if error.line <= revised.get(error.key, error.line)}
+    await repeats.insert_rejected_new(tx, keys, created_at)
+    # Alerts have already counted a correction that arrived first.
+    newer = {record.identity for key in keys for record in matching[key] if record.reported_at > created_at}
+    contents = (version.content for version in chain(*(await stored_fills.load_fills(tx, newer)).values()))
+    await treatments.mark_for_recount(tx, {patient_key(Person(*_get_patient(content))) for content in contents})
 
 
 async def _load_matching(

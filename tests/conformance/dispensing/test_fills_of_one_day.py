@@ -1,0 +1,118 @@
+"""Two fills of one prescription and day count twice, and a fill whose number was corrected counts once (rule 93)."""
+
+from dataclasses import replace
+from datetime import timedelta
+
+import pytest
+
+from tests.helpers.databases import rows
+from tests.helpers.histories import OFFICE, SearchOffice, TreatmentsProjection
+from tests.helpers.idle import run_until_idle
+from tests.helpers.people import open_account
+from tests.helpers.pharmacy_files import file, hand_in
+from tests.helpers.records import OPIOID, know_drugs
+from tests.helpers.reporting_month import ReportingMonth, fill
+from tests.unit.handlers.bench import example_programme
+
+WORDS = {
+    "new": {},
+    "revised": {"status": "01"},
+    "voided": {"status": "02"},
+    "lowered": {"status": "01", "DSP09": "36"},
+    "renamed": {"status": "01", "PAT08": "MAX"},
+    "padded": {"number": "007"},
+    "padded-lowered": {"number": "007", "status": "01", "DSP09": "36"},
+    "rejected": {"DSP16": ""},
+    "rejected-revision": {"status": "01", "DSP16": ""},
+    "undated": {"DSP05": "2026"},
+    "unnumbered": {"DSP06": "x"},
+}
+FULL, LOWERED = 60, 54  # The daily MME of 40 and of 36 tablets.
+
+
+@pytest.fixture
+async def month(store):
+    await know_drugs(store)
+    await open_account(store, "ADA", dea="AS1234563")
+    month = await ReportingMonth.begin(store)
+    month.programme = replace(OFFICE, policy=example_programme(alert_daily_mme=90).policy)
+    return month
+
+
+def build_records(history):
+    """Return the records of a text such as "1 new, 2 revised", which has their fill numbers."""
+    fields = {"number": "7", "DSP04": "2", "DSP08": OPIOID, "DSP09": "40", "DSP10": "10", "PRE02": "AS1234563"}
+    return [fill(2, **fields | {"DSP06": no} | WORDS[word]) for no, word in map(str.split, history.split(","))]
+
+
+async def deliver(month, files, order):
+    """Submit files that were created in their order, and count after each."""
+    month.go_to(3)
+    for index in order:
+        await hand_in(month, file(f"T{index}", *files[index], created_at=month.now - timedelta(hours=20 - index)))
+        await run_until_idle(TreatmentsProjection(month.store, month.programme, lambda: month.now, "one"))
+
+
+async def read_dose(month):
+    answer = await SearchOffice(month.store, month.programme, month.now).ask("ADA", "Robin", "Example", "1980-01-01")
+    dose = answer.report.summary.active_mme
+    assert bool(await rows(month.store, "SELECT 1 FROM clinical_alerts")) == (dose >= 90)
+    return dose
+
+
+@pytest.mark.parametrize("direction", [1, -1], ids=["in order", "reversed"])
+@pytest.mark.parametrize(
+    ("history", "dose"),
+    [
+        ("1 new, 2 rejected, 2 revised", 2 * FULL),
+        ("1 new, 2 rejected, 2 lowered", FULL + LOWERED),
+        ("1 new, 2 undated, 2 revised", 2 * FULL),
+        ("1 new, 2 unnumbered, 2 revised", 2 * FULL),
+        ("1 revised, 2 new", 2 * FULL),
+        ("1 new, 2 new, 2 lowered, 2 voided", FULL + LOWERED),
+        ("1 new, 2 new, 1 lowered, 1 voided", FULL + LOWERED),
+        ("1 new, 2 new, 2 padded-lowered", FULL + LOWERED),
+        ("1 new, 2 revised, 2 voided, 2 new", 2 * FULL),
+        ("1 new, 2 revised, 2 voided, 2 new, 2 revised", 2 * FULL),
+        ("1 new, 2 rejected-revision, 2 revised", FULL),
+        ("1 new, 2 revised, 2 rejected", FULL),
+        ("1 rejected, 1 revised, 2 revised", FULL),
+        ("1 unnumbered, 1 new, 2 revised", FULL),
+        ("1 new, 2 revised, 1 padded", FULL),
+    ],
+)
+async def test_only_a_revision_without_a_new_record_corrects_an_earlier_fill(month, history, dose, direction):
+    files = [[record] for record in build_records(history)]
+    await deliver(month, files, range(len(files))[::direction])
+    assert await read_dose(month) == dose
+
+
+async def test_a_rejected_record_that_arrives_last_raises_the_alert(month):
+    files = [[record] for record in build_records("1 new, 2 rejected, 2 revised")]
+    await deliver(month, files, [0, 2])
+    assert await read_dose(month) == FULL
+    await deliver(month, files, [1])
+    assert await read_dose(month) == 2 * FULL
+
+
+@pytest.mark.parametrize(
+    ("histories", "dose"),
+    [
+        (["1 new, 1 lowered, 1 lowered"], LOWERED),
+        (["1 new, 1 revised, 1 lowered"], LOWERED),
+        (["1 revised", "1 revised, 1 lowered"], LOWERED),
+        (["1 new, 1 lowered, 1 lowered, 1 voided, 1 new"], FULL),
+        (["1 new, 2 rejected, 2 revised"], 2 * FULL),
+        (["1 new, 2 revised, 2 rejected"], FULL),
+        (["1 new, 2 unnumbered", "2 revised"], 2 * FULL),
+        (["1 unnumbered, 1 new, 2 revised"], FULL),
+    ],
+)
+async def test_the_records_of_one_file_count_in_their_order(month, histories, dose):
+    await deliver(month, list(map(build_records, histories)), range(len(histories)))
+    assert await read_dose(month) == dose
+
+
+async def test_a_void_finds_its_record_by_the_key_although_the_patient_was_revised(month):
+    await deliver(month, [[record] for record in build_records("1 new, 1 renamed, 1 voided")], range(3))
+    assert await rows(month.store, "SELECT patient_first_name, state FROM dispensations") == [("MAX", "voided")]
