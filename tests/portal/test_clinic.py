@@ -229,6 +229,7 @@ async def test_a_namesakes_report_does_not_say_that_the_others_alert_is_cleared(
         await browser.follow("View clinical alerts")
         await browser.press("View report")
         assert "shares this reminder." in (await browser.press("View report", {"Patient": "Maria Beth"})).text
+        assert "Next patient (1 left)" in browser.text
         assert "View clinical alerts" in (await browser.open("/to-do")).text
 
 

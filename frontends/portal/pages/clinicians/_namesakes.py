@@ -11,7 +11,7 @@ from dataclasses import replace
 
 from frontends.patient_report.wording import patient_name
 from frontends.portal.pages.clinicians._next_step import NextStep
-from frontends.portal.pages.clinicians.queues import build_row_values, read_place
+from frontends.portal.pages.clinicians.queues import build_row_values, count_current_row, read_place
 from frontends.portal.request_context import RequestContext
 from messages.history_report import ListedPerson, ListedRequest
 from messages.list import ListedPatient
@@ -29,7 +29,7 @@ def list_unviewed_namesakes(
     return [person for person in request.persons or () if person.no not in viewed]
 
 
-def offer_namesake(
+async def offer_namesake(
     context: RequestContext, step: NextStep, request: ListedRequest, chosen: Collection[int]
 ) -> NextStep:
     """Return a step to the same row again if it has another namesake, or else the given step."""
@@ -47,7 +47,7 @@ def offer_namesake(
     viewed = " ".join(str(number) for number in sorted(place.viewed.union(chosen)))
     return replace(
         step,
-        left=(step.left or 0) + len(namesakes),
+        left=len(namesakes) + (step.left - await count_current_row(context) if step.left else 0),
         name=patient_name(person),
         values=build_row_values(patient, place.cursor) | {"viewed": viewed},
         note="Another patient with this name and date of birth shares this reminder.",

@@ -105,6 +105,17 @@ async def continue_list(
     )
 
 
+async def count_current_row(context: RequestContext) -> int:
+    """Return how many of the patients who are left belong to the row in the URL. Another namesake's report may not clear it."""
+    parameters = context.request.query_params
+    query: dict[str, Any] = {"list": LIST_NAMES.get(parameters["queue"]), "on_behalf_of": parameters.get("for") or None}
+    try:
+        page = await context.read(ListRequested, ListPage, **query, state="open", only=read_place(context).patient_id)
+    except (Transient, Refused, Invalid):  # The user must get the report in any case.
+        return 0
+    return page.total or 0
+
+
 def _start_list_step(context: RequestContext, queue: str, supervisor: str | None, place: Place) -> NextStep:
     for_whom = {"for": supervisor} if supervisor else {}
     path = f"/{queue}?{urlencode(for_whom)}".rstrip("?")

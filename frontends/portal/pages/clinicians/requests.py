@@ -147,7 +147,7 @@ async def show_request(context: RequestContext) -> Response:
         return _render_request(context, request, forms, next_step=await continue_queue(context, request.state))
     next_step = await continue_queue(context, read_queue_outcome(answer))
     if next_step and forms.choose.is_posted:
-        next_step = offer_namesake(context, next_step, request, chosen=forms.choose.values["persons"])
+        next_step = await offer_namesake(context, next_step, request, chosen=forms.choose.values["persons"])
     return show_answer(context, answer, is_reopened=forms.reopen.is_posted, next_step=next_step)
 
 
