@@ -54,6 +54,12 @@ WHERE noticed_on = :noticed_on AND prescriber = :prescriber AND is_unsent = 1 AN
 -- The last message whose records were judged by the rules of an earlier release.
 SELECT passed_seq FROM projections WHERE name = 'earlier_alerts'
 
+-- name: first_version
+-- The message of the first replaced version of a fill that has this patient, if there is one.
+SELECT min(seq + 0) AS seq FROM dispensation_versions
+WHERE dispenser = :dispenser AND prescription_number = :prescription_number AND filled_on = :filled_on
+    AND patient_last_name = :patient_last_name AND patient_born_on = :patient_born_on AND patient_zip = :patient_zip
+
 -- name: drop_clinical
 -- The records no longer cause this alert, because one was voided, revised, or arrived late.
 DELETE FROM clinical_alerts
