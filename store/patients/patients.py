@@ -19,6 +19,8 @@ from typing import Final, NamedTuple
 from store.contract import Row, Transaction, parse_timestamp
 from store.fields import build_from_row, run_with_attribute_parameters
 
+KEY_DIGITS: Final = 32
+"""The length of a patient key. The IDs of people who were split begin with the same key."""
 SYSTEM: Final = "the system"
 """The author of every decision that no administrator made."""
 
