@@ -43,11 +43,15 @@ async def open_errors(
     """
     if not errors:
         return
-    matching = await _load_matching(context.tx, errors, numbers)
+    stored = await _load_stored(context.tx, errors, numbers)
+    matching = {
+        key: [record for record in stored[error.prescription_number] if error.is_corrected_by(record.key)]
+        for key, error in {error.key: error for error in errors}.items()
+    }
     on_record = dict.fromkeys(chain.from_iterable(matching.values()))
     accepted = list(accepted)
     own_errors = [error for error in errors if error.sent_under not in foreign_numbers]
-    await _remember_new(context.tx, own_errors, accepted, matching, created_at)
+    await _remember_new(context.tx, own_errors, accepted, stored, created_at)
     goals = await find_goals(context.tx, errors, accepted, on_record, MessageStamp(created_at, context.seq))
     sent_quantities = defaultdict(list)
     for error in errors:
@@ -83,7 +87,7 @@ async def _remember_new(
     tx: Transaction,
     errors: Iterable[OpenError],
     accepted: Sequence[SentRecord],
-    matching: Mapping[tuple[str, ...], Sequence[StoredRecord]],
+    stored: Mapping[str, Sequence[StoredRecord]],
     created_at: str,
 ) -> None:
     """Let a revision that follows a rejected new record count as a fill of its own (rule 93)."""
@@ -91,16 +95,17 @@ async def _remember_new(
     new = (error for error in errors if error.awaited.status == "new")
     keys = {error.key for error in new if error.line <= revised.get(error.key, error.line)}
     await repeats.insert_rejected_new(tx, keys, created_at)
-    # Alerts have already counted a correction that arrived first.
-    newer = {record.identity for key in keys for record in matching[key] if record.reported_at > created_at}
+    # Alerts have already counted the prescription's records that arrived first, and their number may change now.
+    numbers = {number for _, number, *_ in keys}
+    newer = {record.identity for number in numbers for record in stored[number] if record.reported_at >= created_at}
     contents = (version.content for version in chain(*(await stored_fills.load_fills(tx, newer)).values()))
     await treatments.mark_for_recount(tx, {patient_key(Person(*_get_patient(content))) for content in contents})
 
 
-async def _load_matching(
+async def _load_stored(
     tx: Transaction, errors: Sequence[OpenError], numbers: Collection[str]
-) -> dict[tuple[str, ...], list[StoredRecord]]:
-    """Return the stored records that could be an error's correction, by the error's key."""
+) -> defaultdict[str, list[StoredRecord]]:
+    """Return the stored records of the errors' prescriptions, by prescription number."""
     prescriptions = set()
     for error in errors:
         for number in [error.dispenser] if error.dispenser else numbers:
@@ -108,10 +113,7 @@ async def _load_matching(
     stored = defaultdict(list)
     for record in await submissions.load_stored_records(tx, prescriptions):
         stored[record.identity.prescription_number].append(record)
-    return {
-        key: [record for record in stored[error.prescription_number] if error.is_corrected_by(record.key)]
-        for key, error in {error.key: error for error in errors}.items()
-    }
+    return stored
 
 
 def _build_awaited(

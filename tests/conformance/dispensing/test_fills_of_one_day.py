@@ -45,11 +45,12 @@ def build_records(history):
     return [fill(2, **fields | {"DSP06": no} | WORDS[word]) for no, word in map(str.split, history.split(","))]
 
 
-async def deliver(month, files, order):
+async def deliver(month, files, order, prefix="T"):
     """Submit files that were created in their order, and count after each."""
     month.go_to(3)
     for index in order:
-        await hand_in(month, file(f"T{index}", *files[index], created_at=month.now - timedelta(hours=20 - index)))
+        created_at = month.now - timedelta(hours=20 - index)
+        await hand_in(month, file(f"{prefix}{index}", *files[index], created_at=created_at))
         await run_until_idle(TreatmentsProjection(month.store, month.programme, lambda: month.now, "one"))
 
 
@@ -79,6 +80,7 @@ async def read_dose(month):
         ("1 rejected, 1 revised, 2 revised", FULL),
         ("1 unnumbered, 1 new, 2 revised", FULL),
         ("1 new, 2 revised, 1 padded", FULL),
+        ("1 padded, 2 revised, 1 rejected", FULL),
     ],
 )
 async def test_only_a_revision_without_a_new_record_corrects_an_earlier_fill(month, history, dose, direction):
@@ -87,11 +89,25 @@ async def test_only_a_revision_without_a_new_record_corrects_an_earlier_fill(mon
     assert await read_dose(month) == dose
 
 
-async def test_a_rejected_record_that_arrives_last_raises_the_alert(month):
-    files = [[record] for record in build_records("1 new, 2 rejected, 2 revised")]
-    await deliver(month, files, [0, 2])
-    assert await read_dose(month) == FULL
-    await deliver(month, files, [1])
+@pytest.mark.parametrize(
+    ("history", "order", "before", "after"),
+    [
+        ("1 new, 2 rejected, 2 revised", [0, 2, 1], FULL, 2 * FULL),
+        ("1 rejected, 2 revised, 3 new", [1, 2, 0], 2 * FULL, FULL),
+    ],
+)
+async def test_the_alert_follows_a_rejected_record_that_arrives_last(month, history, order, before, after):
+    files = [[record] for record in build_records(history)]
+    await deliver(month, files, order[:-1])
+    assert await read_dose(month) == before
+    await deliver(month, files, order[-1:])
+    assert await read_dose(month) == after
+
+
+async def test_the_alert_follows_a_rejected_record_that_has_the_time_of_its_revision(month):
+    first, rejected, revised = build_records("1 new, 2 rejected, 2 revised")
+    await deliver(month, [[first], [revised]], [0, 1])
+    await deliver(month, [[first], [rejected]], [1], prefix="U")
     assert await read_dose(month) == 2 * FULL
 
 
