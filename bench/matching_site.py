@@ -15,7 +15,7 @@ from typing import Final
 
 from bench.matching_people import Record, Seen
 from handlers.outcomes import Done
-from handlers.patients.keys import KEY_DIGITS, Person, patient_key
+from handlers.patients.keys import Person, patient_key
 from handlers.patients.names import encode_sound
 from handlers.patients.search import Search
 from handlers.reviews.projection import build_policy_fingerprint
@@ -25,6 +25,7 @@ from messages.history_report import HistoryAnswer
 from messages.values.identifiers import dea_is_valid
 from store.contract import Transaction
 from store.patients import identities
+from store.patients.patients import KEY_DIGITS
 from store.reviews import treatments
 from tests.helpers.asap_writer import Dispensing, write_transaction
 from tests.helpers.databases import change, rows, sqlite_store

@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from handlers.patients.id_numbers import find_new_holders
-from handlers.patients.keys import KEY_DIGITS, Person, keyed_hash, patient_key
+from handlers.patients.keys import Person, keyed_hash, patient_key
 from handlers.patients.name_variants import normalize_phone
 from handlers.patients.namesakes import ParsedRecord, Traits, parse_distinct_records
 from handlers.patients.persons import load_patients
@@ -29,6 +29,7 @@ from store.contract import Transaction
 from store.fill_rows import read_fill_patient
 from store.patients import blocking_keys, identities, similar_names
 from store.patients.blocking_keys import BlockingKey
+from store.patients.patients import KEY_DIGITS
 from store.patients.value_counts import Uncounted
 from store.reviews.spans import Span
 

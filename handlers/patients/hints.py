@@ -13,7 +13,6 @@ from typing import NamedTuple
 from handlers.patients._animal_hints import find_similar_animals
 from handlers.patients._hint_candidates import load_possible_duplicates
 from handlers.patients.candidates import Candidates
-from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matches import Match, build_match
 from handlers.patients.model import ComparisonResult, Likeness, NameVariant, compare_patients
 from handlers.patients.namesakes import ParsedRecord, collect_name_variants, select_distinct_records
@@ -22,6 +21,7 @@ from handlers.patients.persons import LoadedPatient, select_patient_records
 from handlers.patients.value_frequencies import load_value_frequencies
 from store.contract import Transaction
 from store.patients import proposals
+from store.patients.patients import KEY_DIGITS
 
 
 class _OtherPerson(NamedTuple):

@@ -10,13 +10,14 @@ from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
-from handlers.patients.keys import KEY_DIGITS, keyed_hash
+from handlers.patients.keys import keyed_hash
 from handlers.patients.model import NameVariant, ValueFrequencies, compare
 from handlers.patients.namesakes import PHARMACY_NUMBER_TYPE, Number, ParsedRecord, parse_distinct_records
 from store.contract import Transaction
 from store.history import fills
 from store.patients import blocking_keys
 from store.patients.blocking_keys import BlockingKey
+from store.patients.patients import KEY_DIGITS
 
 _HOLDERS_MAX: Final = 12
 """No family has more patient keys with one number. One more is stored to show that, and the others are not."""

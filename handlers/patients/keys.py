@@ -19,8 +19,8 @@ from typing import Final, Literal, NamedTuple
 from handlers.patients.names import main_words, name_words, surname
 from messages.asap.fields import ANIMAL
 from messages.errors import Misconfigured
+from store.patients.patients import KEY_DIGITS
 
-KEY_DIGITS: Final = 32
 _SUFFIX_DIGITS: Final = 8
 _ZIP_DIGITS: Final = 5
 

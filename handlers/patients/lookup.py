@@ -20,7 +20,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from handlers.outcomes import Refuse
-from handlers.patients.keys import KEY_DIGITS, Person, extract_keys, hash_id_suffix, patient_key, split_patient_id
+from handlers.patients.keys import Person, extract_keys, hash_id_suffix, patient_key, split_patient_id
 from handlers.patients.namesake_groups import Group, evidence_of_namesakes, group_by_traits
 from handlers.patients.namesakes import ParsedRecord, parse_records
 from handlers.program.dates import earliest_days
@@ -28,6 +28,7 @@ from messages.patient import IdentifyingFacts, NamedPatient
 from store.contract import Row, Transaction
 from store.history import fills
 from store.patients import patients
+from store.patients.patients import KEY_DIGITS
 from store.reviews import treatments
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey

@@ -16,7 +16,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from handlers.patients.duplicates import describe_evidence
-from handlers.patients.keys import KEY_DIGITS, extract_keys
+from handlers.patients.keys import extract_keys
 from handlers.patients.match_evidence import is_supported
 from handlers.patients.merge_rule import MergeEvidence, load_merge_evidence
 from handlers.patients.model import compare_patients
@@ -26,7 +26,7 @@ from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
 from store.patients import alerts, merge_checks, patients, proposals
-from store.patients.patients import SYSTEM, Decision, Move
+from store.patients.patients import KEY_DIGITS, SYSTEM, Decision, Move
 from store.patients.proposals import Proposal
 from store.reviews import treatments
 

@@ -12,7 +12,6 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
-from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.lookup import load_patient_lookup
 from handlers.reviews.backlog import Backlog
 from handlers.reviews.projection import read_patient_record
@@ -20,6 +19,7 @@ from store.contract import Row, Transaction
 from store.fill_rows import read_fill_key
 from store.history import fills
 from store.patients import proposals
+from store.patients.patients import KEY_DIGITS
 from store.reviews import imported_history, projection_progress, spans
 from store.reviews.projection_progress import Page
 from store.reviews.spans import Position

@@ -17,7 +17,6 @@ from handlers.history.disclosure.answers import sealed_answer, store_reply, vali
 from handlers.history.disclosure.permission import check_may_audit
 from handlers.outcomes import Done, Refuse
 from handlers.patients.candidates import LISTED_MAX
-from handlers.patients.keys import KEY_DIGITS
 from handlers.patients.matches import Match
 from handlers.patients.search import Search as PatientSearch
 from handlers.patients.views import record_message_view
@@ -31,6 +30,7 @@ from store.accounts.accounts import Account
 from store.contract import Transaction
 from store.history import searches
 from store.history.searches import Search, Span
+from store.patients.patients import KEY_DIGITS
 from store.reviews import reviews
 
 _PAGE: Final = 500

@@ -15,7 +15,7 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from handlers.patients.comparison_levels import middle_names_conflict
-from handlers.patients.keys import KEY_DIGITS, extract_keys
+from handlers.patients.keys import extract_keys
 from handlers.patients.matching import Names, PatientQuery, is_exact_match
 from handlers.patients.model import ValueFrequencies
 from handlers.patients.names import repair_encoding
@@ -30,6 +30,7 @@ from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
 from store.history.requests import Request
 from store.patients import patients, proposals
+from store.patients.patients import KEY_DIGITS
 
 _SURVIVING_PATIENT = ""
 """This stands for the patient into whom the others were merged."""
