@@ -121,7 +121,7 @@ def _choose_number(record: SentRecord, known: _KnownFills) -> str | None:
 def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]:
     """Return the dispenser's records of the same fill. One with another quantity counts, so that check R32 finds the pair."""
     content, dispenser = record.content, record.dispenser
-    # A revision may correct the patient, unless it has a record of its own to revise.
+    # A revision may correct the patient, unless it has a record of its own to revise. That record may also arrive after it.
     may_change_patient = record.status == "revise" and not known.find(content, content.dispenser)
     candidates = []
     for number in _list_numbers(record):
@@ -130,7 +130,8 @@ def _list_candidates(record: SentRecord, known: _KnownFills) -> list[_Candidate]
             has_same_quantity = fill.quantity == content.quantity
             if _belongs_to_other(fill, dispenser):
                 continue
-            may_be_any_patients = has_same_number or (may_change_patient and has_same_quantity)
+            may_be_original = fill.lacks_original and record.status == "new" and number in dispenser.current_numbers
+            may_be_any_patients = has_same_number or (has_same_quantity and (may_change_patient or may_be_original))
             if not may_be_any_patients and _is_another_patients(fill, record):
                 continue
             # A new key under a number that another dispenser has now would be that dispenser's record.

@@ -55,6 +55,8 @@ class StoredFill(NamedTuple):
     owner: str
     earlier_births: frozenset[str] = frozenset()
     """The birth dates in its earlier versions."""
+    lacks_original: bool = False
+    """Whether it is a revision whose new record has not arrived."""
 
 
 FillId = tuple[str, str, str, int, int]
@@ -239,6 +241,7 @@ async def load_fills(tx: Transaction, fills: Collection[FillId]) -> defaultdict[
                 patient_born_on=row["patient_born_on"],
                 owner=row["owner"],
                 earlier_births=frozenset((row["earlier_births"] or "").split(",")),
+                lacks_original=bool(row["lacks_original"]),
             )
     return stored
 

@@ -70,7 +70,9 @@ SELECT {d.fill_key}, d.state, d.marks, d.patient_last_name, d.patient_born_on, c
             AND NOT EXISTS (SELECT 1 FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.seq < h.since_seq)
         ORDER BY h.since_seq DESC LIMIT 1),
     (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner,
-    (SELECT group_concat(DISTINCT v.patient_born_on) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births
+    (SELECT group_concat(DISTINCT v.patient_born_on) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births,
+    d.basis = 'revise' AND 0 = (
+        SELECT count(*) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.status = 'new') AS lacks_original
 FROM json_each(:fills) AS asked CROSS JOIN dispensations AS d
 WHERE d.dispenser = asked.value ->> 0 AND d.prescription_number = asked.value ->> 1 AND d.filled_on = asked.value ->> 2
     AND d.fill_number = asked.value ->> 3 AND d.partial_fill = asked.value ->> 4
@@ -82,9 +84,11 @@ SELECT {d.fill_key}, d.state, d.marks, d.patient_last_name, d.patient_born_on, c
             AND (SELECT count(*) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.seq < h.since_seq) = 0
         ORDER BY h.since_seq DESC LIMIT 1),
     (SELECT n.dispenser FROM dispenser_numbers AS n WHERE n.number = d.dispenser), '') AS owner,
-    (SELECT string_agg(DISTINCT v.patient_born_on, ',') FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births
+    (SELECT string_agg(DISTINCT v.patient_born_on, ',') FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key}) AS earlier_births,
+    d.basis = 'revise' AND 0 = (
+        SELECT count(*) FROM dispensation_versions AS v WHERE {v.fill_key = d.fill_key} AND v.status = 'new') AS lacks_original
 FROM jsonb_array_elements(CAST(:fills AS jsonb)) AS asked(value) CROSS JOIN LATERAL (
-    SELECT {fill_key}, state, marks, patient_last_name, patient_born_on, seq FROM dispensations
+    SELECT {fill_key}, state, marks, patient_last_name, patient_born_on, seq, basis FROM dispensations
     WHERE dispenser = asked.value ->> 0 AND prescription_number = asked.value ->> 1 AND filled_on = asked.value ->> 2
         AND fill_number = CAST(asked.value ->> 3 AS BIGINT) AND partial_fill = CAST(asked.value ->> 4 AS BIGINT) OFFSET 0
 ) AS d
