@@ -109,10 +109,15 @@ def name_of(patient: ListedPatient) -> Name:
     return Name(patient.first_name, patient.last_name, patient.date_of_birth)
 
 
+async def search_row(world: World, prescriber: str, patient: ListedPatient) -> HistoryAnswer | None:
+    user = world.diary.accounts[prescriber].account_id
+    return await world.search(user, name_of(patient), patient_id=patient.patient_id)
+
+
 async def open_row(world: World, prescriber: str, patient: ListedPatient) -> HistoryAnswer | None:
     """Follow the link in a row of a prescriber's list. A user who must choose takes the exact matches."""
     user = world.diary.accounts[prescriber].account_id
-    answer = await world.search(user, name_of(patient), patient_id=patient.patient_id)
+    answer = await search_row(world, prescriber, patient)
     if answer and answer.outcome == "choose":
         return await world.choose(user, answer, *[person.no for person in answer.persons if person.is_exact] or [1])
     return answer

@@ -117,15 +117,23 @@ async def test_a_revision_corrects_the_patient_across_the_sale(sale, before, qua
 
 @pytest.mark.parametrize(
     ("statuses", "quantity", "patients"),
-    [([REVISE], {}, ["ALDER"]), ([REVISE], {"DSP09": "7"}, ["ALDER", "EXAMPLE"]), (["00", REVISE], {}, ["ALDER", "EXAMPLE"])],
+    [
+        ([REVISE], {}, ["ALDER"]),
+        ([REVISE], {"DSP09": "7"}, ["ALDER", "EXAMPLE"]),
+        (["00", REVISE], {}, ["ALDER", "EXAMPLE"]),
+    ],
     ids=["same key", "another quantity", "a record of its own"],
 )
-async def test_a_revision_corrects_the_patient_although_the_seller_s_record_arrives_later(sale, statuses, quantity, patients):
+async def test_a_revision_corrects_the_patient_although_the_seller_s_record_arrives_later(
+    sale, statuses, quantity, patients
+):
     await sale.renumber(NEW)
     for status in statuses:
         await sale.submit(NEW, fill(13, status=status, **ALDER | quantity))
     await sale.submit(OLD, fill(13))
-    query = "SELECT patient_last_name FROM dispensations WHERE state = 'active' AND prescription_number = 'RX13' ORDER BY 1"
+    query = (
+        "SELECT patient_last_name FROM dispensations WHERE state = 'active' AND prescription_number = 'RX13' ORDER BY 1"
+    )
     assert [name for (name,) in await rows(sale.store, query)] == patients
 
 
