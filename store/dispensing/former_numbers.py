@@ -60,6 +60,7 @@ class _KnownFills:
             patient_born_on=content.patient_born_on,
             owner=record.dispenser.dispenser,
             earlier_births=before.earlier_births | {before.patient_born_on} if before else frozenset(),
+            lacks_original=record.status == "revise" and (before is None or before.lacks_original),
         )
 
 

@@ -137,6 +137,15 @@ async def test_a_revision_corrects_the_patient_although_the_seller_s_record_arri
     assert [name for (name,) in await rows(sale.store, query)] == patients
 
 
+async def test_a_revision_corrects_the_patient_although_the_seller_s_record_follows_in_its_file(sale):
+    await sale.renumber(NEW)
+    records = {NEW: fill(13, status=REVISE, **ALDER), OLD: fill(13)}
+    blocks = [({"PHA03": number, "PHA04": "EXAMPLE"}, [record]) for number, record in records.items()]
+    await hand_in(sale, write_transaction("4.2B", "BOTH", CREATED, blocks))
+    query = "SELECT patient_last_name FROM dispensations WHERE prescription_number = 'RX13'"
+    assert await rows(sale.store, query) == [("ALDER",)]
+
+
 async def test_a_record_whose_patient_was_corrected_does_not_return_under_the_new_number(sale):
     await sale.submit(OLD, fill(12, status=REVISE, **ALDER))
     await sale.renumber(NEW)
