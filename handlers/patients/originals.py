@@ -26,6 +26,7 @@ _SEGMENTS: Final = ("PAT", "DSP", "PRE")
 _SEPARATOR: Final = slice(3, 4)
 """Where the text has its field separator: right after the name of the first segment."""
 _DATES: Final = frozenset({"PAT18", "DSP03", "DSP05", "DSP17", "AIR12", "AIR26"})
+_JSON_PATHS: Final = {field: tuple(name.split(".")) for field, name in JSON_NAMES.items()}
 _JSON_DATE_SOLD: Final = re.compile(r'"sold_on"\s*:\s*("(?:[^"\\]|\\.)*"|[0-9]+)')
 """This finds the field's value, which is a string or a number. It cannot match inside a string, where quotes are escaped."""
 
@@ -134,10 +135,10 @@ def _read_json_ingredient_field(ingredient: Mapping[str, Any], field: str) -> st
 
 
 def _read_json_field(record: Mapping[str, Any], field: str) -> str:
-    if field not in JSON_NAMES:  # A few fields exist only in files.
+    if field not in _JSON_PATHS:  # A few fields exist only in files.
         return ""
     value: Any = record
-    for name in JSON_NAMES[field].split("."):  # The JSON name is a path, such as ``patient.address``.
+    for name in _JSON_PATHS[field]:
         value = value.get(name)
         if value is None:
             return ""

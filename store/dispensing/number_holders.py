@@ -265,8 +265,14 @@ async def find_owners(tx: Transaction, keys: Collection[RecordKey]) -> dict[Reco
     """
     rows = await tx.rows("number_holders.holders", numbers=json.dumps(sorted({key[0] for key in keys}))) if keys else ()
     holders = {row["number"]: row["dispenser"] for row in rows}
+    return await assign_owners(tx, keys, holders, {row["number"] for row in rows if row["other_holders"]})
+
+
+async def assign_owners(
+    tx: Transaction, keys: Collection[RecordKey], holders: Mapping[str, str], shared_numbers: Collection[str]
+) -> dict[RecordKey, str]:
+    """Do the same as ``find_owners``, given each number's holder, and the numbers that others have had too."""
     owners = {key: holders.get(key[0], key[0]) for key in keys}
-    shared_numbers = {row["number"] for row in rows if row["other_holders"]}
     shared_fills = {
         (dispenser, number, filled_on, fill_number, partial_fill)
         for dispenser, number, filled_on, fill_number, _quantity, partial_fill in keys

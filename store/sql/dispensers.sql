@@ -33,6 +33,7 @@ INSERT INTO dispenser_numbers (number, dispenser) VALUES (:number, :dispenser)
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
     d.further_contacts, d.covered_to, d.closed_weekdays,
     (SELECT count(*) FROM number_holders AS h WHERE h.dispenser = d.dispenser) AS changed_numbers,
+    (SELECT count(*) FROM dispenser_exemptions AS x WHERE x.dispenser = d.dispenser) AS exemption_count,
     (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM dispenser_numbers AS n JOIN dispensers AS d ON d.dispenser = n.dispenser
 WHERE n.number IN (SELECT value FROM json_each(:numbers))
@@ -42,6 +43,7 @@ WHERE n.number IN (SELECT value FROM json_each(:numbers))
 SELECT n.number, d.dispenser, d.name, d.kind, d.facility, d.dea, d.npi, d.ncpdp, d.contact_email, d.submitters,
     d.further_contacts, d.covered_to, d.closed_weekdays,
     (SELECT count(*) FROM number_holders AS h WHERE h.dispenser = d.dispenser) AS changed_numbers,
+    (SELECT count(*) FROM dispenser_exemptions AS x WHERE x.dispenser = d.dispenser) AS exemption_count,
     (SELECT count(*) FROM reporting_gaps AS g WHERE g.dispenser = d.dispenser) AS gaps
 FROM (SELECT DISTINCT value FROM jsonb_array_elements_text(CAST(:numbers AS jsonb))) AS asked
 CROSS JOIN LATERAL (SELECT number, dispenser FROM dispenser_numbers WHERE number = asked.value OFFSET 0) AS n

@@ -24,7 +24,7 @@ async def list_warned(worker):
 
     async def find(tx):
         patients = [Person("EXAMPLE", name, "1980-01-01", "F", "06103") for name in NAMES]
-        return [*await find_by_patient(tx, patients), *await find_by_prescription(tx, fills)]
+        return [*await find_by_patient(tx, patients), *await find_by_prescription(tx, dict.fromkeys(fills))]
 
     return sorted({fill.prescription_number for fill in await worker.store.read(find)})
 

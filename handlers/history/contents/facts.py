@@ -23,7 +23,6 @@ from messages.asap.fields import ANIMAL
 from messages.history_report import Fact, Fill
 from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
-from store.contract import Transaction
 from store.history import fills as stored_fills
 
 _CAREFUL_MME: Final = 50
@@ -81,16 +80,15 @@ def about_dose(mme: RuleAssessment, span: Span, threshold: float) -> list[Fact]:
     return [Fact(code="fifty_mme", text=f"{text} {advice}")]
 
 
-async def about_animals(tx: Transaction, owner: Collection[Person], span: Span) -> list[Fact]:
+async def about_animals(unprojected: UnprojectedRecords, owner: Collection[Person], span: Span) -> list[Fact]:
     """Return a fact if animals have fills under the patient's name and birth date. ``owner`` has the patient's name variants."""
     # A record may give the animal's sex instead of the owner's, so every sex is tried.
     # Records are stored under a patient key, which is a hash of the names, birth date, sex and species.
     animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
-    unprojected = UnprojectedRecords(tx)  # The newest records, which are not yet indexed by patient key.
-    # Such records can be found only by birth date. They are loaded into ``unprojected.rows``.
+    # The newest records are not yet indexed by patient key, and can be found only by birth date.
     await unprojected.read(variant.born_on for variant in owner)
     projected_rows = await stored_fills.load_by_patient_keys(
-        tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX
+        unprojected.tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX
     )
     unprojected_rows = (row for row in unprojected.rows if row["species"] == ANIMAL)
     first_day = span.first_on.isoformat()

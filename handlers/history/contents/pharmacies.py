@@ -41,7 +41,7 @@ async def load_owners(tx: Transaction, fills: Sequence[Dispensed]) -> tuple[Mapp
     the number has passed to another pharmacy, and the fill then gets its owner's current number (rule 48).
     """
     numbers = [fill.record.dispenser for fill in fills]
-    register = await pharmacy_numbers.load_entries(tx, set(numbers))
+    register = {fill.record.dispenser: fill.holder for fill in fills if fill.holder}
     holders = {number: holder.dispenser for number, holder in register.items() if number in holder.shared_numbers}
     if not holders:  # None of these numbers has passed from one pharmacy to another.
         return register, numbers

@@ -22,7 +22,7 @@ async def warn_of_rejected_records(
     """Return the caution, if an awaited record could affect the period. ``fills`` include those from before it."""
     awaited = [
         *await find_by_patient(tx, patients),
-        *await find_by_prescription(tx, [fill.record.key for fill in fills]),
+        *await find_by_prescription(tx, {fill.record.key: fill.holder for fill in fills}),
     ]
     first_day, last_day = period.from_on.isoformat(), period.to_on.isoformat()
     # An earlier fill counts among the prescribers and pharmacies of the period's first days, or its supply may last.

@@ -27,7 +27,8 @@ from handlers.reviews.supply_records import LOOKBACK_DAYS, build_supply, find_re
 from handlers.reviews.treatments import add_days
 from messages.asap.fields import ANIMAL
 from store.contract import Row, Transaction
-from store.dispensing import drugs, number_holders
+from store.dispensing import drugs, number_holders, pharmacy_numbers
+from store.dispensing.dispensers import Dispenser
 from store.dispensing.drugs import Drug, DrugLookup
 from store.dispensing.treatment_statuses import TREATMENT_MARK
 from store.history import fills
@@ -60,6 +61,8 @@ class Dispensed:
     """The days that the fill covers, and its daily dose."""
     known: DrugLookup = _NO_DRUG_DATA
     """The drug table's entries for the products that were looked up together with this fill's."""
+    holder: Dispenser | None = None
+    """The registered pharmacy that the fill's number identifies now."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,6 +95,7 @@ async def load_patient_fills(
     today: date = date.max,
     with_earlier: bool = False,
     rows: Sequence[Row] | None = None,
+    unprojected: UnprojectedRecords | None = None,
 ) -> PatientFills:
     """Return the fills of the patient IDs in ``patient_ids`` from ``from_on`` through ``to_on``.
 
@@ -107,22 +111,23 @@ async def load_patient_fills(
     lookback_days = max(LOOKBACK_DAYS, policy.alert_window_days) if with_earlier else 0
     lookback_start = date.fromisoformat(add_days(first_day, -lookback_days))
 
+    unprojected = unprojected or UnprojectedRecords(tx)
     loaded: _LoadedRecords | None
     if rows is not None and len(rows) <= _ROWS_MAX:
         loaded = _select_records(rows, lookback_start, to_on)
     else:
-        loaded = await _load_records(tx, patient_ids, born_on, lookback_start, to_on)
+        loaded = await _load_records(unprojected, patient_ids, born_on, lookback_start, to_on)
     has_earlier = with_earlier and loaded is not None
     if loaded is None and with_earlier:  # There are too many records, so try the period alone.
-        loaded = await _load_records(tx, patient_ids, born_on, from_on, to_on)
+        loaded = await _load_records(unprojected, patient_ids, born_on, from_on, to_on)
     loaded = _check_size(loaded, first_day)
 
     relevant = _select_relevant(loaded.records, first_day, add_days(to_on.isoformat(), -lookback_days), policy)
-    owners = await number_holders.find_owners(tx, [record.key for record, _ in relevant])
+    register, owners = await _load_pharmacies(tx, relevant)
     attributed = _drop_copies(await _attribute_prescribers(tx, relevant), owners)
     drug_data = await _load_drug_data(tx, relevant)
     programs = await _find_marked_programs(tx, relevant)
-    dispensed = _build_fills(attributed, drug_data, programs, owners, today, policy)
+    dispensed = _build_fills(attributed, drug_data, programs, register, owners, today, policy)
     return PatientFills(
         supplies=[fill for fill in dispensed if fill.record.filled_on >= first_day],
         complete_to=loaded.complete_to,
@@ -160,10 +165,10 @@ def _select_records(rows: Iterable[Row], from_on: date, to_on: date) -> _LoadedR
 
 
 async def _load_records(
-    tx: Transaction, patient_ids: Collection[str], born_on: Collection[str], from_on: date, to_on: date
+    unprojected: UnprojectedRecords, patient_ids: Collection[str], born_on: Collection[str], from_on: date, to_on: date
 ) -> _LoadedRecords | None:
     """Return the patients' records in a period, whether projected or not, or None if there are too many."""
-    unprojected = UnprojectedRecords(tx)
+    tx = unprojected.tx
     await unprojected.read(born_on)
     # The ownership says which records belong to these patients: all those under some patient keys (hashes of name, birth date and
     # sex), or a list of single ``records``.
@@ -216,7 +221,7 @@ async def build_fills_from_rows(
 ) -> list[Dispensed]:
     """Return the fills in these rows, each once and in the same order. The rows may belong to many patients."""
     records = await _attribute_prescribers(tx, [(read_patient_record(row), row) for row in rows])
-    owners = await number_holders.find_owners(tx, [record.key for record, _ in records])
+    register, owners = await _load_pharmacies(tx, records)
     records = _drop_copies(records, owners)
     drug_data = await _load_drug_data(tx, records)
     programs = await _find_marked_programs(tx, records)
@@ -225,7 +230,7 @@ async def build_fills_from_rows(
         records_by_patient.setdefault(record.patient_key, []).append((record, row))
     fills_by_key = {}
     for patient_records in records_by_patient.values():
-        for fill in _build_fills(patient_records, drug_data, programs, owners, today, policy):
+        for fill in _build_fills(patient_records, drug_data, programs, register, owners, today, policy):
             fills_by_key[fill.record.key] = fill
     return [fills_by_key[record.key] for record, _ in records]
 
@@ -251,6 +256,17 @@ async def _attribute_prescribers(tx: Transaction, records: Sequence[RecordAndRow
     return list(zip(separated, rows, strict=True))
 
 
+async def _load_pharmacies(
+    tx: Transaction, records: Sequence[RecordAndRow]
+) -> tuple[Mapping[str, Dispenser], Mapping[RecordKey, str]]:
+    """Return the registered pharmacy of each number, and the key of each record's owner (rule 48)."""
+    numbers = {record.dispenser for record, _ in records}
+    register = await pharmacy_numbers.load_entries(tx, numbers) if numbers else {}
+    holders = {number: entry.dispenser for number, entry in register.items() if number in entry.numbers}
+    shared = {number for number in holders if number in register[number].shared_numbers}
+    return register, await number_holders.assign_owners(tx, [record.key for record, _ in records], holders, shared)
+
+
 def _drop_copies(records: Sequence[RecordAndRow], owners: Mapping[RecordKey, str]) -> Sequence[RecordAndRow]:
     copies = find_older_copies((record, owners[record.key], row["said_at"]) for record, row in records)
     return [(record, row) for record, row in records if record.key not in copies] if copies else records
@@ -271,6 +287,7 @@ def _build_fills(
     records: Sequence[RecordAndRow],
     drug_data: DrugLookup,
     programs: Collection[str],
+    register: Mapping[str, Dispenser],
     owners: Mapping[RecordKey, str],
     today: date,
     policy: Policy,
@@ -300,6 +317,8 @@ def _build_fills(
     patients = [supplies] if is_one_patient else supplies_by_animal.values()
     adjusted_supplies = {supply.key: supply for own in patients for supply in adjust_for_refills(own)}
     return [
-        Dispensed(record, row, submitted_fields, supply.drugs, adjusted_supplies[supply.key], drug_data)
-        for (record, row, submitted_fields), supply in zip(parsed, supplies, strict=True)
+        Dispensed(
+            record, row, fields, supply.drugs, adjusted_supplies[supply.key], drug_data, register.get(record.dispenser)
+        )
+        for (record, row, fields), supply in zip(parsed, supplies, strict=True)
     ]

@@ -206,6 +206,6 @@ async def _has_caution(store, number, name, shown):
     fills = [(DEA, str(number), "2026-06-02", 0, quantity, 0) for quantity, own_name, *_ in shown if own_name == name]
 
     async def find(tx):
-        return bool(await find_by_patient(tx, [patient]) or await find_by_prescription(tx, fills))
+        return bool(await find_by_patient(tx, [patient]) or await find_by_prescription(tx, dict.fromkeys(fills)))
 
     return await store.read(find)
