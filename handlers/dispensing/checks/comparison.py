@@ -26,7 +26,7 @@ from store.contract import Transaction
 from store.dispensing import stored_fills, submissions
 from store.dispensing.dispensations import Content
 from store.dispensing.record_batch import BATCH_RECORDS
-from store.dispensing.stored_fills import StoredVersion
+from store.dispensing.stored_fills import Histories, StoredVersion
 from store.fill_rows import normalize_prescription_number
 
 
@@ -51,11 +51,12 @@ def identify_fill(content: Content) -> FillId:
 
 
 async def compare_with_stored(
-    tx: Transaction, records: Iterable[SentRecord], outdated: Container[SentRecord] = ()
+    tx: Transaction, records: Iterable[SentRecord], outdated: Container[SentRecord] = (), kept: Histories | None = None
 ) -> Differences:
     """Return the differences. Pass the records in the order in which they took effect, and all of each fill.
 
     ``outdated`` has the revisions and voids that a newer message overrides. For them, any difference counts, even the address.
+    ``kept`` receives the histories that were read of fills with a single record, so that nobody must read them again.
     """
     records_by_fill = defaultdict(list)
     for record in records:
@@ -63,7 +64,7 @@ async def compare_with_stored(
     sent_fills = list(records_by_fill.values())
     differences: Differences = {}
     for start in range(0, len(sent_fills), BATCH_RECORDS):
-        differences |= await _compare_page(tx, sent_fills[start : start + BATCH_RECORDS], outdated)
+        differences |= await _compare_page(tx, sent_fills[start : start + BATCH_RECORDS], outdated, kept)
     return differences
 
 
@@ -89,11 +90,13 @@ async def _find_active_corrections(tx: Transaction, voids: Sequence[SentRecord])
 
 
 async def _compare_page(
-    tx: Transaction, sent_fills: Sequence[Sequence[SentRecord]], outdated: Container[SentRecord]
+    tx: Transaction, sent_fills: Sequence[Sequence[SentRecord]], outdated: Container[SentRecord], kept: Histories | None
 ) -> Differences:
     stored = await stored_fills.load_fills(tx, {record.content.identity for sent in sent_fills for record in sent})
     doubtful = [sent for sent in sent_fills if not _is_plainly_in_effect(sent, stored[sent[0].content.identity])]
     histories = await stored_fills.load_histories(tx, _select_for_history(doubtful, stored))
+    if kept is not None:
+        kept.update((key, history) for key, history in histories.items() if len(stored.get(key, ())) == 1)
     void_seqs = {version.seq for history in histories.values() for version in history if not version.is_active}
     void_reports = await submissions.load_reports(tx, void_seqs) if void_seqs else {}
     differences: Differences = {}

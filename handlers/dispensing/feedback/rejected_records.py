@@ -10,7 +10,7 @@ from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.checks.comparison import SentRecord
-from handlers.dispensing.feedback.last_words import Goal, find_goals, read_valid_values
+from handlers.dispensing.feedback.last_words import Goal, find_goal, load_words, read_valid_values
 from handlers.dispensing.feedback.waiting_reports import warn_reports
 from handlers.patients.keys import Person, patient_key
 from messages.asap.dispensing import COMPOUND
@@ -20,6 +20,7 @@ from store.dispensing import repeats, stored_fills, submissions
 from store.dispensing.awaited_changes import AwaitedChange, Change, build_awaited_change
 from store.dispensing.error_subjects import AwaitedFill
 from store.dispensing.order import MessageStamp
+from store.dispensing.stored_fills import Histories
 from store.dispensing.submissions import OpenError, StoredRecord, correction_key
 from store.fill_rows import PATIENT_COLUMN_NAMES
 from store.reviews import treatments
@@ -31,6 +32,7 @@ async def open_errors(
     context: AnyContext,
     errors: Sequence[OpenError],
     accepted: Iterable[SentRecord],
+    histories: Histories,
     *,
     numbers: Collection[str],
     foreign_numbers: Container[str] = (),
@@ -39,7 +41,8 @@ async def open_errors(
     """Store the errors with what they await, except those whose correction was created later, but arrived first.
 
     ``numbers`` are those of the submission's pharmacies. They stand in where an error has no valid number of its own. The sender
-    may not report for the ``foreign_numbers``, so their errors do not affect patient reports (rule 61).
+    may not report for the ``foreign_numbers``, so their errors do not affect patient reports (rule 61). ``histories`` need
+    not be read again.
     """
     if not errors:
         return
@@ -52,7 +55,7 @@ async def open_errors(
     accepted = list(accepted)
     own_errors = [error for error in errors if error.sent_under not in foreign_numbers]
     await _remember_new(context.tx, own_errors, accepted, stored, created_at)
-    goals = await find_goals(context.tx, errors, accepted, on_record, MessageStamp(created_at, context.seq))
+    words = await load_words(context.tx, errors, accepted, on_record, histories, MessageStamp(created_at, context.seq))
     sent_quantities = defaultdict(list)
     for error in errors:
         if error.prescription_number:
@@ -62,7 +65,7 @@ async def open_errors(
     for error in errors:
         records = matching[error.key]
         on_file = [record for record in records if record.reported_at <= created_at]
-        goal = goals.get(error) or Goal(error.awaited.status, read_valid_values(error.text, error.invalid_fields))
+        goal = find_goal(error, words)
         awaited = _build_awaited(error, goal, on_file, sent_quantities[error.key])
         is_corrected_already = any(map(awaited.is_settled_by, _list_newer_changes(records, created_at)))
         if is_corrected_already:
