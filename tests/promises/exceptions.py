@@ -75,10 +75,15 @@ def may_have_lost_its_past(records: Iterable[Record]) -> bool:
 
 def may_have_left_its_review(diary: Diary, shown: Record, corrected: Record) -> bool:
     """matching.md, "When a pharmacy corrects a patient": A review follows one changed detail, if the old spelling is unused."""
-    details = zip((*shown.name, shown.sex), (*corrected.name, corrected.sex), strict=True)
+    details = zip((*shown.name, _get_sex_or_zip(shown)), (*corrected.name, _get_sex_or_zip(corrected)), strict=True)
     changes = sum(before != after for before, after in details)
     is_still_used = any((one.name, one.sex) == (shown.name, shown.sex) for one in diary.active_records)
     return changes > 1 or (changes == 1 and is_still_used)
+
+
+def _get_sex_or_zip(record: Record) -> str:
+    """In a spelling, the ZIP code takes the place of a missing sex."""
+    return record.values["PAT16"] if record.sex == "U" else record.sex
 
 
 def may_be_merged_otherwise(diary: Diary, record: Record) -> bool:
