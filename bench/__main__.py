@@ -1,7 +1,5 @@
 """Run the benchmarks (``python -m bench``) and print a table of medians and ratios."""
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import logging

@@ -1,7 +1,5 @@
 """Measure how long one pharmacy's small file waits behind another one's backlog."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

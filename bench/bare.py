@@ -1,7 +1,5 @@
 """Handle each message with aio-pika: one commit, one confirmed reply and one acknowledgment. SIGTERM ends the process."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal

@@ -3,8 +3,6 @@
 FOLDER is ``maildir/bsd`` of github.com/sisimai/set-of-emails. Perl must find Sisimai, for example through PERL5LIB.
 """
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from collections import defaultdict

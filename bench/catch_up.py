@@ -1,7 +1,5 @@
 """Measure what a recomputation of patients costs, and how long a new fill waits for its alert meanwhile."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

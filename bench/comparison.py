@@ -1,17 +1,12 @@
 """Measure one or two versions in alternating rounds, and make rows of the medians."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from statistics import median
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
 from bench.figures import Row, Size
 from bench.installation import Template, templates
 from bench.stage import Stage
-
-_Version = TypeVar("_Version")
-_Case = TypeVar("_Case")
 
 
 class Reading(NamedTuple):
@@ -22,16 +17,16 @@ class Reading(NamedTuple):
     kind: Literal["ratio", "difference", "total"] = "ratio"
 
 
-def in_turn(cases: Sequence[_Case], round_no: int) -> Sequence[_Case]:
+def in_turn[Case](cases: Sequence[Case], round_no: int) -> Sequence[Case]:
     """Return the cases in an order that alternates, so that a machine that slows down favors none of them."""
     return cases[::-1] if round_no % 2 else cases
 
 
-async def compare(
+async def compare[Version](
     title: str,
-    versions: Sequence[_Version],
+    versions: Sequence[Version],
     rounds: int,
-    measure: Callable[[_Version, int], Awaitable[Sequence[Reading]]],
+    measure: Callable[[Version, int], Awaitable[Sequence[Reading]]],
 ) -> list[Row]:
     """Measure this version and, if there is a second, the other one. Print each round as it ends."""
     taken: list[list[Sequence[Reading]]] = [[] for _ in versions]

@@ -1,7 +1,5 @@
 """Read the features that an installed site has from ``deploy/pmp.toml``, so that the benchmarks cannot drift from it."""
 
-from __future__ import annotations
-
 import base64
 import json
 import re

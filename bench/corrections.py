@@ -1,7 +1,5 @@
 """Measure what revisions, voids, duplicates and rejected records cost, compared with new records and with a smaller file."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from functools import partial

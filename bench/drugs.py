@@ -4,8 +4,6 @@ The folder has ``ndctext.zip`` and ``expected.csv``, which bench/README.md descr
 patient of its own, and read back in a report. The exit code is 1 if a product is wrong.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import csv

@@ -1,7 +1,5 @@
 """Let 50 pharmacies send records over HTTP at once. Then compare their answers with the store."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import http.client

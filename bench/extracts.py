@@ -3,8 +3,6 @@
 The average patient has ten fills. A few have a second spelling, and some share a home and a last name with a relative.
 """
 
-from __future__ import annotations
-
 import csv
 import random
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """The sizes of a run, and the rows of its output."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from pathlib import Path

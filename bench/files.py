@@ -1,7 +1,5 @@
 """Measure how fast files of many senders are stored, what a second worker adds, and what the journal costs."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -3,8 +3,6 @@
 Each measurement runs in a new process, on one version's code and a new database. Change records are made, but not published.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -1,7 +1,5 @@
 """Measure what a day's fills and requests cost as the store fills, and how fast patient reports are in a full one."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import time

@@ -1,7 +1,5 @@
 """Ask for patients' histories as portals do: how long an answer takes while files load."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

@@ -1,7 +1,5 @@
 """Prepare a store for each version once, and run that version's commands on copies of it."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

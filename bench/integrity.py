@@ -3,8 +3,6 @@
 With `--other`, both versions check the same stores instead: one with only patient searches, and one with only fills.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

@@ -3,8 +3,6 @@
 They were dispensed yesterday, so nearly all are in time (rule 40). Late records cause warnings and take longer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable

@@ -5,8 +5,6 @@
 bench/README.md has the method, and says how to write the files in FOLDER.
 """
 
-from __future__ import annotations
-
 import argparse
 import asyncio
 import sys

@@ -3,8 +3,6 @@
 Run it in an environment of its own, which bench/README.md describes. The project does not depend on these packages.
 """
 
-from __future__ import annotations
-
 import csv
 import random
 import sys

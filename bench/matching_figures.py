@@ -1,7 +1,5 @@
 """Choose the people of the matching benchmark, and count what became of them. bench/README.md has the method."""
 
-from __future__ import annotations
-
 import subprocess
 import tempfile
 import time
@@ -11,7 +9,7 @@ from dataclasses import dataclass, field
 from functools import cache
 from itertools import combinations, permutations
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 from bench.matching_model import comparison, count_absent
 from bench.matching_people import STRANGER, Record, Seen, read, records_in, stranger, write
@@ -21,7 +19,6 @@ from handlers.patients.keys import use_secret
 from handlers.patients.names import encode_sound
 
 Pair = tuple[Record, Record]
-_T = TypeVar("_T")
 _sound = cache(encode_sound)
 
 
@@ -38,7 +35,7 @@ def _share(name: str, cases: Sequence[Sequence[Record]], total: int, *, is_fault
     return Figure(name, f"{number / (total or 1):.2%} ({number:,} of {total:,})", cases)
 
 
-def _grouped(records: Iterable[Record], by: Callable[[Record], _T]) -> dict[_T, list[Record]]:
+def _grouped[T](records: Iterable[Record], by: Callable[[Record], T]) -> dict[T, list[Record]]:
     groups = defaultdict(list)
     for one in records:
         groups[by(one)].append(one)

@@ -1,7 +1,5 @@
 """Measure automatic merging on people with typing errors, and on relatives who look alike. bench/README.md has the method."""
 
-from __future__ import annotations
-
 import string
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterator, Sequence

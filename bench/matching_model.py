@@ -1,7 +1,5 @@
 """Connect the matching benchmark to the matching model and its counts of names."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from functools import cache

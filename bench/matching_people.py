@@ -1,7 +1,5 @@
 """The made-up records of the matching benchmark, and their files. This module needs only the standard library."""
 
-from __future__ import annotations
-
 import csv
 import random
 import string

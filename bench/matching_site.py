@@ -1,7 +1,5 @@
 """Bring the records of the matching benchmark through the product, and note what it makes of them."""
 
-from __future__ import annotations
-
 import re
 import tempfile
 from collections import defaultdict

@@ -3,8 +3,6 @@
 ``bench.matching`` starts this in the environment that has Splink. The model is trained on the labels of the tuning half.
 """
 
-from __future__ import annotations
-
 import sys
 import time
 from pathlib import Path

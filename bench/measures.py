@@ -1,7 +1,5 @@
 """Count a quarter's measures, and compare with the export of its fills. Export a year for a study."""
 
-from __future__ import annotations
-
 import asyncio
 import resource
 import time

@@ -1,7 +1,5 @@
 """Repeat each kind of work on the real processes, and report what each process keeps of it."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import AsyncIterator, Awaitable, Callable

@@ -1,7 +1,5 @@
 """The units of work that ``bench.memory`` repeats. Each has new IDs, names or addresses, and fails unless it has its effect."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import AsyncIterator, Iterator, Mapping
 from contextlib import asynccontextmanager

@@ -3,8 +3,6 @@
 Each argument is a number of dispensation records. The source is the last release's sample database, multiplied with SQL.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

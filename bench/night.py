@@ -3,8 +3,6 @@
 While ``pg_dump`` or ``pmp prove`` runs, a vacuum can remove no deleted row, but it still records that a queue is empty.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import replace

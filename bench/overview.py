@@ -3,8 +3,6 @@
 Both have a week of traffic in every queue, on SQLite, and are refreshed every five seconds, as by an open browser.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import runpy

@@ -1,7 +1,5 @@
 """Measure whether one user's reads get slower when everybody else has ten times the data."""
 
-from __future__ import annotations
-
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sized

@@ -1,7 +1,5 @@
 """Do the same work with Dramatiq, which has its default settings except for publisher confirms. SIGTERM ends the process."""
 
-from __future__ import annotations
-
 import os
 import signal
 import threading

@@ -3,8 +3,6 @@
 This file also runs on the code of another version, whose tables may differ. So it uses only names that older versions have.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sys

@@ -1,7 +1,5 @@
 """Measure `pmp recover` on PostgreSQL after real searches, sign-ins and files, and after ten times as many."""
 
-from __future__ import annotations
-
 import asyncio
 import resource
 from collections.abc import AsyncIterator

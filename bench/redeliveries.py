@@ -3,8 +3,6 @@
 Change records are made but not published, so RabbitMQ's work, which is the same in both cases, is left out.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import time

@@ -4,8 +4,6 @@ The versions take turns on the same database, and PostgreSQL's own time counts t
 code, so its top level imports only names that 0.16.0 has.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -4,8 +4,6 @@ Each argument is a number of fills, each with a patient search. PostgreSQL must 
 The private server does not wait for the disk, and small indexes are sorted in memory, so a real restore takes longer.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import resource

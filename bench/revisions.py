@@ -1,7 +1,5 @@
 """Measure the longest wait of a patient report while one large file of revisions is stored and journaled."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import statistics

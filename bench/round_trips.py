@@ -3,8 +3,6 @@
 bench/README.md describes the method.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal
@@ -86,7 +84,7 @@ def _unpack_baseline(stage: Stage) -> Stage | None:
     checkout.mkdir(exist_ok=True)
     try:
         subprocess.run(["git", "archive", f"--output={archive}", _BASELINE_COMMIT], cwd=stage.checkout, check=True)
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         print(f"The previous release is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
         return None
     subprocess.run(["tar", "--extract", f"--file={archive}"], cwd=checkout, check=True)

@@ -1,7 +1,5 @@
 """Write the rows of the comparison programs: inbox, record and reply, with one commit for each message."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """Start a broker, empty stores and processes, and measure rates while they work."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

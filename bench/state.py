@@ -3,8 +3,6 @@
 SQL statements write the older fills, because workers would need hours. The rules of the product compute their treatments.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 from collections.abc import Iterable, Iterator, Sequence

@@ -3,8 +3,6 @@
 The projection is held back during the imports, so that no two stages overlap. CPU time includes the database server's.
 """
 
-from __future__ import annotations
-
 import asyncio
 import random
 import time

@@ -1,7 +1,5 @@
 """Measure how much of a throttling mail server's rate one relay uses with default settings, and when a reset link leaves."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import time
@@ -45,7 +43,7 @@ class _Service:
                         writer.write(await self._answer(await reader.readuntil(b"\r\n.\r\n")))
                     else:
                         writer.write(b"250 OK\r\n")
-            except (asyncio.IncompleteReadError, ConnectionError):
+            except asyncio.IncompleteReadError, ConnectionError:
                 return
 
     async def _answer(self, content: bytes) -> bytes:

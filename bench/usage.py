@@ -1,7 +1,5 @@
 """Read the processor time and memory of a process and all its descendants from Linux's /proc."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator
 from pathlib import Path
@@ -44,5 +42,5 @@ def _of_tree(pid: int, name: str) -> Iterator[str]:
 def _read(path: Path) -> str:
     try:
         return path.read_text()
-    except (FileNotFoundError, ProcessLookupError):  # it has just ended
+    except FileNotFoundError, ProcessLookupError:  # it has just ended
         return ""

@@ -1,7 +1,5 @@
 """Measure how fast an idle site stores single messages and files, and answers histories, to compare two versions."""
 
-from __future__ import annotations
-
 import json
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Measure how long people wait for histories and logins behind large files."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import secrets

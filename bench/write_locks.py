@@ -4,15 +4,13 @@ Statements fill the stores, so that every job has work. A transaction counts fro
 On a busy machine the longest one is chance. SQLite works in this process, so its CPU time is shown too.
 """
 
-from __future__ import annotations
-
 import gc
 import os
 import statistics
 import time
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, field
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 from unittest.mock import patch
 
 from bench.figures import Row, Size
@@ -25,7 +23,6 @@ from workers.factory import open_store
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
-T = TypeVar("T")
 _USERS, _REQUESTS = 600, 5_400
 _TIMES = 10
 
@@ -46,13 +43,13 @@ class _Timed:
     cpu: list[float] = field(default_factory=list)
     reads: list[float] = field(default_factory=lambda: [0.0])
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         begun = time.process_time()
         result = await _timed(self.store.write, unit, self.writes)
         self.cpu.append(time.process_time() - begun)
         return result
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         return await _timed(self.store.read, unit, self.reads)
 
     async def migrate(self) -> Sequence[str]:
@@ -62,7 +59,7 @@ class _Timed:
         await self.store.close()
 
 
-async def _timed(
+async def _timed[T](
     run: Callable[[Callable[[Transaction], Awaitable[T]]], Awaitable[T]],
     unit: Callable[[Transaction], Awaitable[T]],
     seconds: list[float],

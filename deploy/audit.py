@@ -3,8 +3,6 @@
 The exit code is 0 if no locked version has an advisory, 1 if one has, and 2 if the result is unknown.
 """
 
-from __future__ import annotations
-
 import argparse
 import json
 import re

@@ -1,7 +1,5 @@
 """Describe the subcommands and options of `pmp`, from the same definitions as its help."""
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Iterator
 from types import CodeType, FunctionType

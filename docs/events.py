@@ -1,7 +1,5 @@
 """Describe the events for the manual, from the declarations that the tests hold every handler to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from itertools import groupby
 

@@ -1,7 +1,5 @@
 """Describe the message types of a family for the manual, in the words of the HTTP API's guide."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from docs.tables import format_table

@@ -1,7 +1,5 @@
 """Take the pictures of the console, on made-up sites, and of the portal: ``python -m docs.pictures``."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections import Counter

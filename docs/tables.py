@@ -1,7 +1,5 @@
 """Write Markdown tables."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

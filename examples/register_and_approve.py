@@ -35,7 +35,7 @@ REPLY_QUEUE = "amq.rabbitmq.reply-to"  # The workers do not reply to a queue tha
 TIMEOUT_SECONDS = 60
 
 
-async def register_and_approve(client: "Client") -> None:
+async def register_and_approve(client: Client) -> None:
     """Send the messages that a portal would send for the applicant and for the administrator."""
     suffix = uuid.uuid4().hex[:8]
     registration_id = f"REG-{suffix}"

@@ -1,14 +1,11 @@
 """The context of a handler or a sweep (a scheduled job): the transaction, the time, the settings and outgoing messages."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
-from typing import TYPE_CHECKING, Any, Generic
+from typing import TYPE_CHECKING, Any
 
 from pydantic import JsonValue
-from typing_extensions import TypeVar
 
 from handlers.program.policy import Policy
 from handlers.program.publishers import Publishers
@@ -23,9 +20,6 @@ from store.operations.audit import AuditKeys
 
 if TYPE_CHECKING:  # Importing it loads all models of the patient report, which short commands do not need.
     from messages.lists.programme import Office
-
-M = TypeVar("M", bound=Message)
-P = TypeVar("P", default=None)
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,7 +136,7 @@ class Context:
 
 
 @dataclass(slots=True, kw_only=True)
-class HandlerContext(Context, Generic[M, P]):
+class HandlerContext[M: Message, P = None](Context):
     """One message in an open transaction. ``prepared`` is the result of the handler's ``prepare`` function."""
 
     message: M

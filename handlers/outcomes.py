@@ -1,7 +1,5 @@
 """The outcome of a message. A handler returns ``Done``, or raises ``Refuse`` or ``Defer``. Neither is an error."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

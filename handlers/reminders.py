@@ -6,8 +6,6 @@ meantime. The relay therefore calls the reminder's check, which updates the temp
 Every email of a scheduled job needs ``@reminder``, unless ``tests/helpers/declared.py`` says why it cannot become outdated.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Messages about the accounts of approved users: sign-in, passwords, profile changes and suspension (rules 20, 22, 26, 30–38)."""
 
-from __future__ import annotations
-
 import json
 from typing import Annotated, Literal
 

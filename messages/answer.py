@@ -4,8 +4,6 @@
 emailed file status report all show it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Literal

@@ -4,8 +4,6 @@ An answer is a JWE in compact form: ``ECDH-ES`` on P-256 with ``A256GCM``. Every
 The asking program makes a new key pair for each message, and deletes the private key after opening the answer.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 
@@ -53,7 +51,7 @@ def read_public_key(answer_key: Mapping[str, str]) -> ECKey:
     try:
         key = ECKey.import_key({name: answer_key[name] for name in ("kty", "crv", "x", "y")})
         _ = key.public_key  # checks that the point is on the curve
-    except (ValueError, LookupError, TypeError, JoseError):
+    except ValueError, LookupError, TypeError, JoseError:
         raise _unusable() from None
     return key
 
@@ -80,7 +78,7 @@ def open_sealed(sealed: str, key: ECKey) -> str:
     """
     try:
         plaintext = decrypt_compact(sealed, key, registry=_registry).plaintext
-    except (JoseError, ValueError, LookupError):
+    except JoseError, ValueError, LookupError:
         plaintext = None
     if plaintext is None:
         raise Malformed("The reply cannot be decrypted with this key.")

@@ -3,8 +3,6 @@
 Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import StringConstraints, model_validator

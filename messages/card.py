@@ -1,7 +1,5 @@
 """Messages about medical marijuana cards. A registry user learns only whether a card is valid (rules 9, 101)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final
 
 from pydantic import Field

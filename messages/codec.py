@@ -4,8 +4,6 @@ Bodies are JSON, except for pharmacies' files, which are in the ASAP format. Err
 patient data.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter
@@ -289,7 +287,7 @@ def _check_keys(body: bytes, kind: str) -> None:
     try:
         # The hook returns nothing and numbers become their lengths, so the parsed body needs no memory.
         json.loads(body, object_pairs_hook=check_object, parse_int=len, parse_float=len)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise build_json_error(body) from None
 
 

@@ -3,8 +3,6 @@
 Each complaint opens a case. Free text is stored and shown in the portal, but never sent by email (rule 27).
 """
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from messages.message import Email, Line, Message, OrBlank, Prose, Reference, ShortLine, codes, publishes

@@ -3,8 +3,6 @@
 An account is suspended while a credential that it needs is not valid.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Final, Literal
 
 from pydantic import (

@@ -1,7 +1,5 @@
 """Messages about delegate links. A link lets a delegate, such as a nurse, act on behalf of a supervisor (rules 7 and 23)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from messages.message import Email, Items, Message, OrBlank, Prose, Reference, codes, person, publishes

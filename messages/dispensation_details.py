@@ -1,7 +1,5 @@
 """Define the rarely used fields of a JSON dispensation record, and the annotation that links a field to its ASAP field."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from decimal import Decimal
 from typing import Annotated

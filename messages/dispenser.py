@@ -1,7 +1,5 @@
 """Messages about dispensers (pharmacies and dispensing practitioners): who must report, and who is exempt (rules 40–43, 61)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Final, Literal, Self, get_args
 
 from pydantic import AfterValidator, Field, StringConstraints, model_validator

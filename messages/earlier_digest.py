@@ -1,7 +1,5 @@
 """Parse a row of the administrators' digest email that is a plain sentence, as releases up to 0.4.0 wrote it."""
 
-from __future__ import annotations
-
 import re
 
 _BEGINS_WITH_ID = re.compile(r"(\S+)([,:]) (.+)|(\S+)")

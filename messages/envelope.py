@@ -4,8 +4,6 @@ Only standard AMQP properties are used, so a client in any language needs no spe
 CloudEvents attributes: ``message_id`` is id, ``kind`` is type, ``sender`` is source, and ``sent_at`` is time.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from dataclasses import dataclass, replace

@@ -22,8 +22,6 @@ Any other exception is a bug. The message is retried, the error is logged, and t
 An error's text contains IDs and field names, but never values from a message, because they may be personal data.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 __all__ = [

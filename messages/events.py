@@ -1,7 +1,5 @@
 """List the events that this system publishes, with their fields. They are defined in ``events.toml`` or by message models."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from functools import cache

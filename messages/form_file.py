@@ -3,8 +3,6 @@
 ASAP is the standard format in which pharmacies report, and the back end validates this file like any other.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, date, datetime

@@ -3,8 +3,6 @@
 Every reply that contains patient data is encrypted to the message's ``answer_key``. ``requester`` is an account ID.
 """
 
-from __future__ import annotations
-
 from typing import Annotated, Any, Literal
 
 from pydantic import Field, model_validator

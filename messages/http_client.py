@@ -1,7 +1,5 @@
 """Create the HTTP client for a request that carries one of our secrets."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import httpx2

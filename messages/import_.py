@@ -5,8 +5,6 @@ rejected row does not affect the others, and a row that is already stored change
 dispenser, license or account is dropped with a warning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timedelta
 from typing import Annotated, Any, ClassVar, Final, Literal, Self

@@ -3,8 +3,6 @@
 Replies to users are encrypted (rule 108).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Annotated, Final, Literal
 

@@ -4,8 +4,6 @@ These messages determine which addresses are suppressed, so only the bounce read
 ``mail.#`` (rule 61).
 """
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Literal
 

@@ -5,8 +5,6 @@ program that publishes a message, and the acting person is the user on whose beh
 that the acting person must have, such as ``administrator``. A sealed value is encrypted with the workers' public key.
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 import re
@@ -323,7 +321,7 @@ def _validate_prose(value: str) -> str:
 ANY_CASE = from_text(lambda text: text.strip().lower())
 """Accepts ``ACTIVE`` for ``active``, for choices that come from another system's table."""
 
-_Value = TypeVar("_Value")
+_Value = TypeVar("_Value")  # A `type` statement would give each use its own entry in the JSON schemas.
 OrBlank = Annotated[_Value | None, from_text(lambda text: text if text.strip() else None)]
 """An optional value for which an empty or blank string also means "missing", as in a form or a table.
 

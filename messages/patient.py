@@ -1,7 +1,5 @@
 """Messages about patients: which records belong to the same person, and the alerts that users post (rule 28)."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from pydantic import Field, model_validator

@@ -4,8 +4,6 @@ The codes come from three sources: ``problems.toml``, the ``refusals`` that mess
 checks for pharmacies' files (such as R17).
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Iterable, Iterator, Mapping, Sequence

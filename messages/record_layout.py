@@ -4,8 +4,6 @@ The JSON models name each field's ASAP counterpart in an ``Asap`` annotation. Va
 JSON names.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
@@ -13,7 +11,7 @@ from datetime import date
 from decimal import Decimal
 from functools import cache
 from types import MappingProxyType
-from typing import Any, Final, NamedTuple, TypeVar, get_args
+from typing import Any, Final, NamedTuple, get_args
 
 from messages.asap.normalization import normalize_value, split_dea_suffix
 from messages.asap.table import get_segment_fields
@@ -78,15 +76,12 @@ def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) ->
     return segments[segment]
 
 
-_Part = TypeVar("_Part", bound=Part)
-
-
-def normalize_strings(part: _Part) -> _Part:
+def normalize_strings[P: Part](part: P) -> P:
     """Return a copy of a record or nested model with every string normalized, as it would be in a file."""
     return _normalize_model(part, _build_field_map(type(part)))
 
 
-def _normalize_model(part: _Part, field_map: _FieldMap) -> _Part:
+def _normalize_model[P: Part](part: P, field_map: _FieldMap) -> P:
     updates: dict[str, Any] = {}
     for name, value in vars(part).items():
         target = field_map[name]

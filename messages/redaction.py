@@ -3,8 +3,6 @@
 A value's shape is its text with each digit replaced by 9 and each letter by A. A body is JSON or a pharmacy's ASAP file.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterator
@@ -25,7 +23,7 @@ def describe_redacted_body(body: bytes) -> list[tuple[str, str]]:
         return _count_segments(body)
     try:
         document = json.loads(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return [("body", f"{size} bytes, not JSON")]
     try:
         shapes = list(islice(_walk_fields(document, ""), _FIELDS_MAX + 1))

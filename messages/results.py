@@ -1,7 +1,5 @@
 """Define the results that replies carry. Each message type names its own in ``returns`` and ``refuses_with``."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from typing import Literal
 

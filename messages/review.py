@@ -1,7 +1,5 @@
 """Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56)."""
 
-from __future__ import annotations
-
 from messages.message import Message, OrBlank, Reference, ShortLine, Timestamp, codes, person, publishes
 from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient

@@ -4,8 +4,6 @@ The acting person is the user on whose behalf a message is sent. A standing is t
 have.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Seal a secret to the workers' public key. Programs import ``SealingKey`` from ``workers.client``."""
 
-from __future__ import annotations
-
 import base64
 import hmac
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Messages about portal sessions (rules 120 and 121). The workers store sessions, so all of a portal's processes share them."""
 
-from __future__ import annotations
-
 import hashlib
 from datetime import date
 from typing import Annotated, Literal

@@ -6,8 +6,6 @@ the staff member who acts. The requester's messages have no actor. A ticket's ``
 Class attributes such as ``builds_on``, ``about`` and ``after_failover`` are defined on ``Message``, in ``messages/message.py``.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from messages.message import (

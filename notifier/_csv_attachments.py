@@ -1,7 +1,5 @@
 """Attach a long list to an email as a CSV file."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterator, Mapping, Sequence

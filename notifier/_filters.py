@@ -1,7 +1,5 @@
 """The filters and tests of email templates. Sites' own templates use their names, so those never change."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final

@@ -3,8 +3,6 @@
 Sources: RFC 5321 §4.1.2 and §4.5.3.1 (shape and lengths), RFC 6531 (letters beyond ASCII), RFC 5890 (domains).
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Mapping

@@ -6,8 +6,6 @@ optional (a table has it after its name). Its ``[attachments]`` name a CSV file,
 attached: ``always``, or only ``when_cut``, which means that the email itself does not show all rows.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A site can override each template file with its own. Templates run in Jinja's sa
 error.
 """
 
-from __future__ import annotations
-
 import re
 import traceback
 from collections.abc import Callable, Iterator, Mapping, MutableMapping

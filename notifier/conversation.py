@@ -5,8 +5,6 @@ commands itself. If the final reply is missing, the server has usually accepted 
 (RFC 5321 §4.5.3.2.6).
 """
 
-from __future__ import annotations
-
 import re
 from enum import Enum
 

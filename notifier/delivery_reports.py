@@ -4,8 +4,6 @@ A report is a ``multipart/report`` email. Its ``delivery-status`` part has block
 an Action such as "failed" and a Status such as 5.1.1. A bounce is permanent only if the status means that the mailbox is gone.
 """
 
-from __future__ import annotations
-
 import email
 import email.policy
 import hashlib
@@ -190,7 +188,7 @@ def _read_address(block: Message, name: str) -> str:
     address = re.sub(r"\\x\{([0-9A-Fa-f]{2,5})\}", lambda code: chr(int(code[1], 16)), address)  # RFC 6533 §3
     try:
         MailBounced(address=address, permanence="transient")
-    except (ValidationError, UnicodeError):
+    except ValidationError, UnicodeError:
         return ""
     return address
 

@@ -4,8 +4,6 @@ Stored facts are a format that every later release must read. A new fact is opti
 follows from the old facts, it is derived here. A fact that no template shows any more is dropped here.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from typing import Any
 

@@ -6,8 +6,6 @@ email of a server that has the old file open and is waiting for the lock. So thi
 In an mbox, each email begins with a separator line, ``From sender date``. A span is a range of byte offsets in the file.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import re
@@ -139,7 +137,7 @@ def _try_lock(file: Path, stream: IO[bytes], stack: ExitStack) -> bool:
     """Take both locks until the stack ends, or neither. Holding one could deadlock, because servers differ in their order."""
     try:
         fcntl.lockf(stream, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except (BlockingIOError, PermissionError):
+    except BlockingIOError, PermissionError:
         return False
     lock_file = file.with_name(f"{file.name}.lock")
     with suppress(FileNotFoundError):

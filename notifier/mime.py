@@ -1,7 +1,5 @@
 """Write an email in MIME format: plain text and HTML, followed by attachments. Also wrap text and shorten subjects."""
 
-from __future__ import annotations
-
 import email.policy
 import hashlib
 import re

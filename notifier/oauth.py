@@ -3,8 +3,6 @@
 A failure is either ``Temporary``, so that the email is retried, or ``ServerMisconfigured``, which an operator must fix.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

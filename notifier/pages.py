@@ -1,7 +1,5 @@
 """The web pages that buttons in emails open. Most are on the portal. Professional credentials are renewed at other agencies."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping
 from types import MappingProxyType

@@ -3,8 +3,6 @@
 The plain-text part has its own template, because converters from HTML write tables far wider than a mail window.
 """
 
-from __future__ import annotations
-
 import email
 import email.policy
 import hashlib

@@ -18,8 +18,6 @@ It gets a space after each dot that could be part of a host name, so that no mai
 for a link. Initials such as "J.R." stay as they are, and so does a fact whose name begins with ``file_``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,18 +1,16 @@
 """The interface to a mail server, and the five possible results of sending an email."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from types import TracebackType
-from typing import Protocol, Self, TypeAlias
+from typing import Protocol, Self
 
 from notifier.render import Mail
 
 REPLY_CHARS_MAX = 200
 
-BeforeFinal: TypeAlias = Callable[[], Awaitable[None]]
+type BeforeFinal = Callable[[], Awaitable[None]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -56,7 +54,7 @@ class ServerMisconfigured:
     why: str
 
 
-SendResult: TypeAlias = Accepted | Temporary | Refused | Unknown | ServerMisconfigured
+type SendResult = Accepted | Temporary | Refused | Unknown | ServerMisconfigured
 
 
 class Transport(Protocol):

@@ -7,8 +7,6 @@ This module understands only the SQL that migrations have needed so far, with ke
 lowercase. It rejects the rest, because a column that it overlooked would be missing from every copy of the table.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple

@@ -6,15 +6,12 @@ with synchronous=FULL; PostgreSQL: synchronous_commit on).
 Timestamps are stored as UTC text of fixed length, so they sort correctly. Dates are ``YYYY-MM-DD``. JSON is stored as text.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from datetime import UTC, date, datetime
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 
 from messages.errors import PmpError
 
-T = TypeVar("T")
 Value = str | int | bytes | None
 """The types that a column holds."""
 Parameter = Value | date
@@ -81,7 +78,7 @@ class EngineTransaction(Transaction, Protocol):
 class Store(Protocol):
     """A database that stores everything the system must remember."""
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Run ``unit``, a function, in one transaction. Return its result when the data is durable.
 
         Raises:
@@ -90,7 +87,7 @@ class Store(Protocol):
             Conflict: Another transaction stored a unique key first. Run the unit again.
         """
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Run a function that only reads. It sees one snapshot of the database and never waits for a writer."""
 
     async def migrate(self) -> Sequence[str]:

@@ -4,14 +4,12 @@ Attributes, parameters and columns are matched by name. A statement is named ``<
 ``store/sql``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import fields
 from datetime import date, datetime
 from functools import cache
 from types import MappingProxyType
-from typing import Any, Final, TypeVar, get_type_hints
+from typing import Any, Final, get_type_hints
 
 from messages.values.sentences import format_full_name
 from store.contract import (
@@ -22,8 +20,6 @@ from store.contract import (
     parse_timestamp,
 )
 from store.statements import statements
-
-T = TypeVar("T")
 
 _READERS: Final[Mapping[object, Callable[[Any], object]]] = MappingProxyType(
     {
@@ -57,7 +53,7 @@ async def read_count(tx: Transaction, statement: str, /, **more: Parameter) -> i
     return int(row["number"])
 
 
-async def read_one(tx: Transaction, kind: type[T], statement: str, /, **values: Parameter) -> T | None:
+async def read_one[T](tx: Transaction, kind: type[T], statement: str, /, **values: Parameter) -> T | None:
     """Return the first row of a query as an instance of the dataclass ``kind``, or None if there is no row."""
     row = await tx.row(statement, **values)
     return None if row is None else build_from_row(kind, row)
@@ -70,7 +66,7 @@ def _find_attribute(name: str, objects: tuple[object, ...]) -> Any:
     raise TypeError(f"No object has the field {name}.")
 
 
-def build_from_row(kind: type[T], row: Row, /, **more: Any) -> T:
+def build_from_row[T](kind: type[T], row: Row, /, **more: Any) -> T:
     """Return an object of the dataclass ``kind``. Fields that are not in ``more`` are columns of the row."""
     column_values = {name: reader(row[name]) for name, reader in _list_column_readers(kind) if name not in more}  # type: ignore[arg-type]
     return kind(**column_values, **more)

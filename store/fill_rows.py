@@ -13,8 +13,6 @@ Business rules read a fill by name, never by position:
 The named tuples compare and hash like plain tuples with the same values, so both can be used in one dictionary.
 """
 
-from __future__ import annotations
-
 from typing import Any, Final, NamedTuple
 
 from store.contract import Row

@@ -1,7 +1,5 @@
 """Read long query results page by page, with keyset pagination."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from typing import NamedTuple
 

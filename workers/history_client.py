@@ -3,12 +3,10 @@
 Each message carries a new public key (``answer_key``). The workers encrypt the reply to it, and only this client can decrypt it.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Sequence
 from dataclasses import dataclass, field
-from typing import Any, TypeVar
+from typing import Any
 
 from messages.answer import Answer
 from messages.answer_sealing import make_key, open_sealed, public_part
@@ -19,9 +17,8 @@ from messages.list import ListPage
 from messages.message import Message
 from workers.client import Publisher, new_message_id
 
-__all__ = ["A", "HistoryClient", "NotAnswered", "ask_privately"]
+__all__ = ["HistoryClient", "NotAnswered", "ask_privately"]
 
-A = TypeVar("A", HistoryAnswer, ListPage)
 
 _TIMEOUT_SECONDS = 30.0
 """The workers answer within a second, and an answer expires after 30 seconds (rule 110)."""
@@ -72,7 +69,9 @@ class HistoryClient:
         return decrypted
 
 
-async def ask_privately(publisher: Publisher, kind: type[Message], answers: type[A], **fields: Any) -> A:
+async def ask_privately[A: (HistoryAnswer, ListPage)](
+    publisher: Publisher, kind: type[Message], answers: type[A], **fields: Any
+) -> A:
     """Send a message of the class ``kind`` with a new key, and return the decrypted reply as the model ``answers``.
 
     Raises:

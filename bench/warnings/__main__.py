@@ -1,7 +1,5 @@
 """Measure false and missing warnings in a made-up year: ``python -m bench.warnings --drugs FOLDER --names FOLDER``."""
 
-from __future__ import annotations
-
 import argparse
 import json
 import os

@@ -1,7 +1,5 @@
 """The command-line options that the patient benchmark and the notification benchmark share."""
 
-from __future__ import annotations
-
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """Patients who really reach an indicator: openly, by gaming a rule that forgives, or under several spellings."""
 
-from __future__ import annotations
-
 from bench.warnings import products
 from bench.warnings.people import SPELLINGS, as_kept
 from bench.warnings.products import BENZODIAZEPINES, HYDROCODONE, MORPHINE_ER, OXYCODONE, TRAMADOL

@@ -1,7 +1,5 @@
 """Patients who never take 90 MME a day, never take an opioid with a benzodiazepine, and have fewer than five prescribers."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 from bench.warnings import products

@@ -1,7 +1,5 @@
 """Make up people with American names, and the other ways in which pharmacies write them."""
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Callable, Mapping
 from datetime import date, timedelta

@@ -3,8 +3,6 @@
 Each simulated pharmacy reports every sale, and sends no zero report for a day on which it filled something but sold nothing.
 """
 
-from __future__ import annotations
-
 from calendar import SATURDAY
 from collections import Counter
 from datetime import date, timedelta

@@ -3,8 +3,6 @@
 This file also runs on the code of another version, so it uses only names that 0.16.0 has. It never learns the truth.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Put the patients among strangers, at the density of a state."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Iterator
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """Find real NDCs for the stories in the FDA's files. Doses come from the labels and the CDC's factors, never from the product."""
 
-from __future__ import annotations
-
 import csv
 import io
 import zipfile

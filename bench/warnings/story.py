@@ -1,7 +1,5 @@
 """One person's year: the records that pharmacies send, and what really happened. Days count from today, which is 0."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta

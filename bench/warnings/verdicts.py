@@ -1,7 +1,5 @@
 """Compare what a doctor saw and was told with what really happened."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any

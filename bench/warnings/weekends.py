@@ -3,8 +3,6 @@
 Each simulated pharmacy reports every fill, and sends no zero report for a quiet Saturday unless it is reminded.
 """
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from random import Random
 from unittest.mock import patch

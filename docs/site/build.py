@@ -4,8 +4,6 @@ The pages are written to be read in the repository, so they are copied and adapt
 build fails if a link or an anchor is broken, or if the sidebar in `zensical.toml` does not list exactly the pages.
 """
 
-from __future__ import annotations
-
 import re
 import shutil
 import subprocess

@@ -22,8 +22,6 @@ Read ``commands.py``, ``app.py`` and ``output.py`` first. The commands are group
 * ``senders/`` sends files and messages, as a pharmacy or a portal does.
 """
 
-from __future__ import annotations
-
 import atexit
 import gc
 import os

@@ -1,7 +1,5 @@
 """Run one command, and turn errors into exit codes and messages. This module also has what several commands share."""
 
-from __future__ import annotations
-
 import logging
 import os
 import select
@@ -312,7 +310,7 @@ def parse_time_option(text: str, zone: tzinfo, *, option: str) -> datetime:
         if not parsed.tzinfo:
             parsed = parsed.replace(tzinfo=zone)
         return parsed.astimezone(UTC)  # This overflows near the ends of the calendar.
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         raise WrongUse(
             f"{option} must be a date or a date and time, such as 2026-11-24, 11/24/2026, 2026-11-24T08:00 "
             "(in the program's time zone) or 2026-11-24T13:00Z."

@@ -1,7 +1,5 @@
 """Apply an operator's action, such as a replay, to rows that are chosen by number or by filters."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Every command and every exit code. The help and ``docs/reference/cli.md`` show these texts."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 

@@ -1,7 +1,5 @@
 """Publish a command's database changes to the journal, or warn the operator that a recovery would lose them."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Print results as sentences and tables for people, or as JSON for programs."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import sys
@@ -11,7 +9,7 @@ from contextvars import ContextVar
 from dataclasses import asdict, dataclass, is_dataclass
 from datetime import UTC, date, datetime, tzinfo
 from itertools import zip_longest
-from typing import TYPE_CHECKING, Any, TypeVar
+from typing import TYPE_CHECKING, Any
 
 from frontends.command_support.terminal import print_stderr, sanitize_text, wrap_text
 from messages.values.date_display import format_date, format_datetime
@@ -20,7 +18,6 @@ from store.contract import format_db_timestamp
 if TYPE_CHECKING:
     from rich.progress import Progress, TaskID
 
-T = TypeVar("T")
 
 _CONTINUATION_INDENT = "    "
 
@@ -97,7 +94,7 @@ def _convert_to_json(value: object) -> object:
     raise TypeError(type(value).__name__)
 
 
-def print_list(
+def print_list[T](
     title: str,
     rows: Sequence[T],
     columns: Mapping[str, str | Callable[[T], object]],
@@ -129,7 +126,7 @@ def print_list(
             print_wrapped(f"→ {step}")
 
 
-def _get_cell(row: T, column: str | Callable[[T], object]) -> object:
+def _get_cell[T](row: T, column: str | Callable[[T], object]) -> object:
     return _get_field(row, column) if isinstance(column, str) else column(row)
 
 

@@ -1,7 +1,5 @@
 """Print the workers' replies, including the status reports of files (rules 46, 47)."""
 
-from __future__ import annotations
-
 import json as jsonlib
 from collections.abc import Mapping
 

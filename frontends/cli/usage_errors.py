@@ -1,7 +1,5 @@
 """Explain a wrong command line so that the next attempt can be right."""
 
-from __future__ import annotations
-
 from cyclopts import CycloptsError, MissingArgumentError, UnknownOptionError, UnusedCliTokensError
 from pydantic import ValidationError
 

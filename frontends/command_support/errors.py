@@ -1,7 +1,5 @@
 """The error for a command that was called with invalid options."""
 
-from __future__ import annotations
-
 from messages.errors import PmpError
 
 

@@ -1,7 +1,5 @@
 """Read and write the files that commands name. Every error names the file and the cause."""
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterable, Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Send a file to the workers, and tell the user if their reply is slow."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -1,7 +1,5 @@
 """Sort more lines than fit in memory, with an external merge sort."""
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Iterable, Iterator
 from itertools import pairwise

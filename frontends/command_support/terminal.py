@@ -1,7 +1,5 @@
 """Make text safe for a terminal, wrap it, and print notices on standard error."""
 
-from __future__ import annotations
-
 import re
 import shutil
 import sys

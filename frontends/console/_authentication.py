@@ -1,7 +1,5 @@
 """Check the session and the permission of each request to the console, and answer a sign-in or sign-out."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from functools import partial
 from urllib.parse import parse_qs

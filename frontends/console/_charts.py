@@ -1,7 +1,5 @@
 """Lay out the charts of Overview. Coordinates are percentages of the plot, so that a chart fits any screen."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Mapping, Sequence
 from datetime import datetime, timedelta, tzinfo

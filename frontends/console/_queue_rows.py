@@ -1,7 +1,5 @@
 """Build Overview's row for each queue: its state, its rate, its last hour, and whether it is catching up."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta

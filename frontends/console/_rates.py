@@ -4,8 +4,6 @@ The database has only five-minute totals, whose average understates a load that 
 Overview, the rate is how much those totals have grown over the last two heartbeats.
 """
 
-from __future__ import annotations
-
 from collections import Counter, deque
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """The console page Operator actions: the audit trail of what operators did."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.responses import Response

@@ -4,8 +4,6 @@ Each route requires one permission (``Right``): ``look`` to view pages, ``act`` 
 content of a failed message.
 """
 
-from __future__ import annotations
-
 from functools import partial
 from typing import Final
 

@@ -1,7 +1,5 @@
 """The console page Broker: the state of RabbitMQ's queues, and the checks of `pmp doctor`."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ A cause groups the messages that failed for the same reason. After fixing a caus
 rehearse (a dry run that is rolled back), try one message for real, and replay all. The operator can also discard them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence

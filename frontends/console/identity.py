@@ -4,8 +4,6 @@ A setting maps the provider's groups to permissions (``Right``): ``look`` to vie
 ``reveal`` to see the content of a failed message.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from typing import Final

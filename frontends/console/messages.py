@@ -1,7 +1,5 @@
 """The console pages that find a message, show its history, and act on it if it has failed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import Final
 

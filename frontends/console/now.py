@@ -1,7 +1,5 @@
 """The console's home page, Overview: whether the site keeps up, its alerts, queues and history. Also each alert's help."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import timedelta

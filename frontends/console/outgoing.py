@@ -4,8 +4,6 @@ Each of these three is a channel. A message is due if it is waiting to be sent. 
 unknown result, so that an operator must choose between sending it again and never sending it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """The form that pauses and resumes a component, on the console pages Overview, RabbitMQ and Scheduled jobs."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.console.request_context import ConsoleContext

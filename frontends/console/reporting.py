@@ -1,7 +1,5 @@
 """The console page Pharmacy reporting: pharmacies whose submissions are overdue."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import NamedTuple
 

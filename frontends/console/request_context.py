@@ -3,8 +3,6 @@
 Templates may print only ``SafeText`` strings, which are marked as free of patient data.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@
 so no value from a message can reach a page by mistake.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta, tzinfo

@@ -3,8 +3,6 @@
 The code calls a scheduled job a sweep. Like a queue, it is a component (``part``) that can be paused under its name.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection
 from datetime import date, datetime, timedelta, tzinfo

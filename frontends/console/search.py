@@ -1,7 +1,5 @@
 """The console page that lists messages, with its filters."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime, tzinfo
 from typing import Final

@@ -3,8 +3,6 @@
 The one-time link of `pmp console` also works with single sign-on, because anyone who can run it can read the database anyway.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable
 from dataclasses import dataclass, field

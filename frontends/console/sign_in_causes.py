@@ -4,8 +4,6 @@ The explanations contain only our own words, standard codes and numbers. A provi
 and anybody can put an error text into the callback URL.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 

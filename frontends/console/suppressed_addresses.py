@@ -4,8 +4,6 @@ An address is suppressed ("stopped" on the page) after emails to it have bounced
 forms and URLs use in place of the address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import Final
 from urllib.parse import urlencode

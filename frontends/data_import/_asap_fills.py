@@ -1,7 +1,5 @@
 """Read the fills of ASAP files, which may be in an archive, for an import."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import dataclass, replace

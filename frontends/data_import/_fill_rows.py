@@ -1,7 +1,5 @@
 """Define the table of fills, and the form in which the readers of spreadsheets and of ASAP files return its rows."""
 
-from __future__ import annotations
-
 from datetime import date, datetime
 from functools import cached_property
 from typing import Final, NamedTuple

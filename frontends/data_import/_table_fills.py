@@ -1,7 +1,5 @@
 """Convert the rows of a spreadsheet of fills to ASAP text."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from datetime import datetime
 from functools import cache, partial

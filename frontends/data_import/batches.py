@@ -4,8 +4,6 @@ A column map translates the vendor's column names, dates and values into ours. A
 which checks the header and draws a sample of the rows before anything is sent.
 """
 
-from __future__ import annotations
-
 import heapq
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
@@ -14,7 +12,7 @@ from datetime import tzinfo
 from difflib import get_close_matches
 from pathlib import Path
 from random import Random
-from typing import IO, Any, Final, NamedTuple, TypeVar
+from typing import IO, Any, Final, NamedTuple
 
 from pydantic import BaseModel
 
@@ -51,8 +49,6 @@ _DAY_FIRST_ERROR: Final = (
     'imported. Add date_format = "%d/%m/%Y" to a mapping file, and pass that file with --columns. If '
     'only this cell is wrong, use "%m/%d/%Y".'
 )
-
-_T = TypeVar("_T")
 
 
 class SourceRow(NamedTuple):
@@ -286,7 +282,7 @@ def _list_unknown_columns(table: Table) -> list[str]:
     return [name for name in table.unknown if name not in REFUSAL_COLUMNS]
 
 
-def sample_rows_randomly(rows: Iterable[_T]) -> list[_T]:
+def sample_rows_randomly[T](rows: Iterable[T]) -> list[T]:
     """Return a random sample in the order of the rows. The beginning of a sorted file says little about the rest."""
     random_number = Random(0).random  # noqa: S311 - a dry run and the import must judge the same rows
     sampled = heapq.nsmallest(_SAMPLE_ROWS, enumerate(rows), key=lambda _: random_number())

@@ -4,8 +4,6 @@ Each check has a code such as ``R09``, and may have cases such as ``R09.hyphens`
 understood, empty or unusable.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace

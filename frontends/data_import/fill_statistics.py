@@ -1,7 +1,5 @@
 """Count the pharmacies, patients and months of the fills in an import, in bounded memory."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

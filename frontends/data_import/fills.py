@@ -4,8 +4,6 @@ Every row is sent to the workers as ASAP text, so the rows of a spreadsheet are 
 state's previous system exported at one time. That time decides which of two versions of a fill wins.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

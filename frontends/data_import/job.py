@@ -4,8 +4,6 @@ Before anything is sent, a sample of each file shows whether the vendor's column
 looks wrong is a ``Stop``, which prevents the import. A dry run reads all rows despite any stops, and sends nothing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Finish the import of a license list: have the workers judge it as a whole, and tell the operator the result (rule 21)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace

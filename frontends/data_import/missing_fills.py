@@ -3,8 +3,6 @@
 A fill is missing if an older extract had it and the current one does not.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass

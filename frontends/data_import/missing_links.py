@@ -1,7 +1,5 @@
 """Finish the import of delegates: tell the operator which links of earlier imports the files lack (rule 130)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 

@@ -4,8 +4,6 @@ Each cell of a row counts as understood, empty or unusable. The profile contains
 bounded.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

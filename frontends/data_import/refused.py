@@ -4,8 +4,6 @@ Each row keeps its original cells, and gains its line number, the reason and the
 that a spreadsheet program does not run them as formulas.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Sequence
 from itertools import count

@@ -7,8 +7,6 @@ reply for a duplicate, so running an interrupted import again continues it. Each
 that the message got when it was first handled, which shows whether the reply is new.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 The reply to a duplicate has the same data as the first reply, so a resumed run collects the same information.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 

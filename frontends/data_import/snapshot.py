@@ -5,8 +5,6 @@ import, or a ``newer`` one. The ``older`` fills are those that this extract lack
 patient reports.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import Counter
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ A stop is a column that looks wrong in most rows, and prevents the import. A sur
 and a profile has the sample's statistics. Cells may contain patient data, so the advice never quotes one.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass

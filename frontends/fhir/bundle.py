@@ -6,8 +6,6 @@ the patient reached, and becomes a DetectedIssue.
 In FHIR, a key with a leading underscore carries the extensions of the element of that name.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterable, Sequence

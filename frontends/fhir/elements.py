@@ -3,8 +3,6 @@
 Parsing is lenient: an invalid element is left out, so that it fails only a request that needs it.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import date, datetime
 from typing import Annotated, Any, Final

@@ -3,8 +3,6 @@
 In FHIR, each name and address has a ``use``, such as "maiden" or "work", and a period of validity.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from datetime import date
 from itertools import chain

@@ -4,12 +4,10 @@ The practitioner is the prescriber or pharmacist who is responsible for the requ
 on their behalf. If several patients match, the client can repeat the request with the user's choice among them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, datetime
-from typing import Annotated, Final, Literal, TypeVar
+from typing import Annotated, Final, Literal
 
 from pydantic import Field, JsonValue, ValidationError
 from pydantic_core import to_json
@@ -43,7 +41,6 @@ _SINGLE_PARAMETERS: Final = frozenset({"patient", "animal-owner", _PRACTITIONER,
 """The parameters that may occur only once."""
 _IDENTIFIERS_MAX: Final = 100
 """Each is looked up. A doctor may have a license and a DEA number in every state."""
-R = TypeVar("R", bound=Resource)
 
 
 class Person(Resource):
@@ -142,7 +139,7 @@ def parse_request(body: bytes, policy: Policy | None = None) -> FhirRequest:
     _reject_unsupported(parameters)
     resources = {parameter.name: parameter.resource for parameter in parameters if parameter.name in _SINGLE_PARAMETERS}
 
-    def parse_parameter(model: type[R], name: str) -> R:
+    def parse_parameter[R: Resource](model: type[R], name: str) -> R:
         return _parse_resource(model, to_json(resources.get(name) or {}), name)
 
     patient = parse_parameter(Person, "patient")
@@ -263,7 +260,7 @@ def _identify_user(person: Practitioner, role: str, today: date) -> User:
     return User(identifiers, last_names)
 
 
-def _parse_resource(model: type[R], body: bytes, name: str) -> R:
+def _parse_resource[R: Resource](model: type[R], body: bytes, name: str) -> R:
     try:
         return model.model_validate_json(body)
     except ValidationError as error:

@@ -4,8 +4,6 @@ The response has up to two main parameters: a Bundle with the prescription histo
 carry warnings and remarks.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ These are the account's own ID, a National Provider Identifier (NPI), a DEA regi
 says which of these an identifier is through its ``system`` URI, or through a type code.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ also identifies the content, because the client may have used the same key for a
 A receipt uses no secret, so it is valid in every process and after a key rotation. Forging one only makes the forger wait.
 """
 
-from __future__ import annotations
-
 import hashlib
 from dataclasses import dataclass
 

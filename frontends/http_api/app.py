@@ -6,8 +6,6 @@ A key is the client's Idempotency-Key, which becomes the message ID. If the repl
 gets a 202 and polls ``/answers/KEY`` with a receipt, which shows that RabbitMQ has confirmed the message.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections import defaultdict
@@ -323,7 +321,7 @@ def parse_file_name(disposition: str) -> str:
     headers["content-disposition"] = disposition[:_DISPOSITION_CHARS_MAX]
     try:
         return headers.get_filename() or ""
-    except (TypeError, ValueError):  # The header is malformed. The name is only a label, so the file still counts.
+    except TypeError, ValueError:  # The header is malformed. The name is only a label, so the file still counts.
         return ""
 
 

@@ -4,8 +4,6 @@ These routes apply no business rules and store nothing. Each request becomes one
 client's own RabbitMQ user. The workers' reply is then converted to FHIR.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from functools import partial

@@ -1,7 +1,5 @@
 """Raise an operator alert when the HTTP API returns many 503 responses."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -6,8 +6,6 @@ first attempt. The database stores that key's ID and that time (a ``Sealing``), 
 even after a restart or a key rotation. Only if that key has been retired does a retry use the current key, and have other bytes.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Find the type of the result in the reply to a message."""
 
-from __future__ import annotations
-
 from pydantic import BaseModel
 
 from messages.history_report import HistoryAnswer

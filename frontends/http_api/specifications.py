@@ -1,7 +1,5 @@
 """Generate the API specifications: OpenAPI for the HTTP API, and AsyncAPI for RabbitMQ."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from functools import cache

@@ -1,7 +1,5 @@
 """Give a local development site its made-up files, drugs, users and fills, unless it has ruled them out."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date

@@ -4,8 +4,6 @@ The testcontainers reaper (Ryuk) is disabled, because it opens a port on all add
 can have containers removed. A separate guard process removes the container instead, even if this process is killed.
 """
 
-from __future__ import annotations
-
 import os
 import secrets
 import socket

@@ -4,8 +4,6 @@ Standard input is a pipe from the process that starts the container. It closes w
 ``--with-volume`` also removes the volume of the same name, unless the word ``keep`` came through the pipe.
 """
 
-from __future__ import annotations
-
 import sys
 from contextlib import suppress
 

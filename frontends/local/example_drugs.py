@@ -1,7 +1,5 @@
 """Load made-up drugs into a new local development site, so that its first patient report shows something."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from importlib import resources
 

@@ -5,8 +5,6 @@ encrypts stored patient reports. The settings hold each type as a mapping from k
 are the "store keys", because stored data depends on them.
 """
 
-from __future__ import annotations
-
 import base64
 from contextlib import suppress
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Stop ``pmp up`` if a key file that its store needs is missing."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from frontends.local.keys import AUDIT_KEY, KEY_ID, SEALING_KEY

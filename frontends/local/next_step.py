@@ -1,7 +1,5 @@
 """Say how to get a RabbitMQ on this operating system, when no private one can be started."""
 
-from __future__ import annotations
-
 import json
 import platform
 import shlex

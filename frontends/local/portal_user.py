@@ -1,7 +1,5 @@
 """Give the portal of a local development site its own broker user, which may send only what the pages send (rule 61)."""
 
-from __future__ import annotations
-
 import hmac
 from typing import Final
 from urllib.parse import urlsplit

@@ -5,8 +5,6 @@ The script reads commands (``start``, ``stop``, ``kill``) from a pipe. It answer
 closes and the script stops the server.
 """
 
-from __future__ import annotations
-
 import os
 import subprocess
 import sys

@@ -4,8 +4,6 @@ A site's broker folder keeps the password and ports between runs. It also holds 
 file with the name of the Docker ``volume``.
 """
 
-from __future__ import annotations
-
 import fcntl
 import os
 import secrets

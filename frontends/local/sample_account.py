@@ -1,7 +1,5 @@
 """Add a made-up prescriber to a local development site, so that client developers can request patient reports right away."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from typing import Final
 

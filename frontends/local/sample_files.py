@@ -1,7 +1,5 @@
 """Write the sample messages that a user of a local development site can edit and send."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import date

@@ -1,7 +1,5 @@
 """Send the two main reminders on a new local development site, without waiting for the next morning."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from datetime import date, datetime

@@ -3,8 +3,6 @@
 This gives every portal page something to show.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Run the SFTP server of a site, where the extra ``sftp`` is installed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from importlib.util import find_spec

@@ -1,7 +1,5 @@
 """Run a private RabbitMQ for a site that has none configured."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import (
@@ -11,7 +9,6 @@ from contextlib import (
     suppress,
 )
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 from pydantic import SecretStr
@@ -24,8 +21,6 @@ from messages.errors import PmpError
 from workers import factory
 from workers.broker.queue_depths import depths
 from workers.settings import Settings
-
-Server = TypeVar("Server")
 
 
 @asynccontextmanager
@@ -65,7 +60,7 @@ async def warn_of_lost_messages(site: Settings, say: Say) -> None:
             )
 
 
-async def start_in_thread(stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
+async def start_in_thread[Server](stack: ExitStack, server: AbstractContextManager[Server]) -> Server:
     """Start a server in a thread. Wait for it even after a cancellation, so that the stack can stop the server."""
     starting = asyncio.ensure_future(asyncio.to_thread(stack.enter_context, server))
     try:

@@ -3,8 +3,6 @@
 Values are neither quoted nor percent-decoded. They are generated for the private broker, and have no character that needs either.
 """
 
-from __future__ import annotations
-
 import os
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager

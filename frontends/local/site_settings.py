@@ -3,8 +3,6 @@
 A default never replaces a setting that the user has given.
 """
 
-from __future__ import annotations
-
 from contextlib import (
     AsyncExitStack,
     ExitStack,

@@ -4,8 +4,6 @@ A site is "private" if no broker is configured: a local development site that st
 data.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import sys

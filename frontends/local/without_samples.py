@@ -1,7 +1,5 @@
 """Keep made-up users, pharmacies and drugs out of a site that is meant for real data."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

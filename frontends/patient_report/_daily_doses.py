@@ -1,7 +1,5 @@
 """Work out for each day of a report the dose of opioids, and whether a benzodiazepine overlaps with them."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -1,7 +1,5 @@
 """Place the values and labels of the timeline's MME chart, in pixels."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import date

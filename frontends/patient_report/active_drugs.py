@@ -4,8 +4,6 @@ For example, a fill lasts until June 10, and its early refill starts on June 11 
 active drug with one dose, which lasts until July 10.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass

@@ -6,8 +6,6 @@ high daily dose in morphine milligram equivalents (MME). An ``Assessment`` is th
 is only a lower bound, so only a complete assessment may say "no" or give a maximum (rule 93).
 """
 
-from __future__ import annotations
-
 from frontends.patient_report.fills import is_treatment_methadone
 from frontends.patient_report.wording import count, format_number
 from messages.history_report import Assessment, Fill, HistoryReport, Thresholds

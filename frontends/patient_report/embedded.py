@@ -3,8 +3,6 @@
 Its stylesheet is scoped, so it does not affect the rest of the page, apart from the classes in ``_UNSCOPED_SELECTORS``.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import tzinfo

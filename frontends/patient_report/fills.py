@@ -6,8 +6,6 @@ ends. ``marks`` are flags, such as "late". An opioid's dose is given in morphine
 instead. ``is_unknown`` means that the drug, or an ingredient of a compound, could not be identified.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """Join each indicator of a patient report with the fills that caused it, and sum up those that lie in the past."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A *similar person* is a patient whose records may belong to the same person, but
 is the time up to which the report includes all received records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ The chart stretches with the page, but its text does not. Each label therefore r
 it has room, and CSS hides it on narrower charts. A *share* is a horizontal position in percent of the chart's width.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from typing import Final, Literal

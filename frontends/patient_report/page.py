@@ -4,8 +4,6 @@ Each page is a single file without scripts, fonts or external URLs, so it also w
 ``r`` is the report, ``v`` its view model, ``a`` the reply to the search and ``c`` the search criteria.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import cache
 from typing import Final

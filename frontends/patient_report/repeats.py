@@ -4,8 +4,6 @@ A fill that may have been reported twice counts once, at the higher dose (rule 9
 flagged as a *repeat*.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from frontends.patient_report.fills import is_superseded

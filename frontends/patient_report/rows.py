@@ -1,7 +1,5 @@
 """Build the rows of a patient report's table, with the remarks on each fill."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A proposal's ``evidence`` is a list of short texts from the matching algorithm, 
 street".
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from typing import Final, Literal, NamedTuple
 

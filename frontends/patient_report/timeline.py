@@ -4,8 +4,6 @@ A fill is drawn as a bar from ``starts_on`` to ``ends_on``, labeled with its num
 positions are percentages of the chart's width, and vertical ones are pixels.
 """
 
-from __future__ import annotations
-
 from calendar import month_abbr
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Build the view model of a patient report. It makes no clinical judgment, because the report has its own assessments."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -4,8 +4,6 @@ Most of these functions are also filters of the report's templates. U+00A0 is a 
 wide as a digit.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, tzinfo
 from typing import Final

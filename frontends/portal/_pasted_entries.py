@@ -1,7 +1,5 @@
 """Define what the readers of pasted tables and of plain lists find in one line."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from frontends.portal.pasted_table import Line

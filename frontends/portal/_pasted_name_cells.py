@@ -3,8 +3,6 @@
 For example, "9:00 Rivera, Mrs. Ana M (Annie) 52yo" has the parts ``["Rivera"]`` and ``["Ana", "M"]``. "Annie" is an *aside*.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

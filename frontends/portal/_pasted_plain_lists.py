@@ -3,8 +3,6 @@
 Nothing says what the cells are, so in any doubt the list is not read, and the user is asked for its columns.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

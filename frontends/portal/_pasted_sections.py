@@ -4,8 +4,6 @@ A line may not fit the columns. For example, "Rivera, Ana" without quotes takes 
 Such a line is repaired if that is safe, and is otherwise rejected, so that no search uses the wrong cell.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import dataclass, replace

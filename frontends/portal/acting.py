@@ -5,8 +5,6 @@ attribute of a message class maps each field that can name the acting user to th
 for example ``{"administrator": "administrators"}``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from functools import cache
 from typing import Any, Final

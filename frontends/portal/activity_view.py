@@ -1,7 +1,5 @@
 """Prepare the heading and the rows of the page for a report on a prescriber or pharmacy."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from functools import cache

@@ -9,8 +9,6 @@ reached by a redirect (Post/Redirect/Get). Inputs that begin with an underscore,
 belong to the portal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
@@ -153,7 +151,7 @@ async def _handle_post(context: RequestContext, page: Page, rate_limit: RateLimi
     try:
         if not page.checks_own_session:
             await context.check_session()
-    except (Transient, Misconfigured, NotAuthorised):
+    except Transient, Misconfigured, NotAuthorised:
         # The workers are unavailable. Read the form anyway, so that the error page can keep the user's input.
         if not await _read_form(context, file_bytes_max=0):
             raise HTTPException(400) from None

@@ -6,8 +6,6 @@ random ID in its hidden input ``_id``, from which the IDs of its messages are de
 effect once.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from typing import Final

@@ -4,8 +4,6 @@ CSRF tokens, encryption keys and IDs are all derived from this secret, so the po
 memory. A *notice* is a flash message: it travels in an encrypted cookie and is shown once, on the next page.
 """
 
-from __future__ import annotations
-
 import base64
 import hmac
 import re

@@ -1,7 +1,5 @@
 """Send the files of registration documents to the workers, which store them, and get them back (rules 4, 62)."""
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Recognize the types of uploaded documents, and read the portal's folder, in which documents are named by their SHA-256."""
 
-from __future__ import annotations
-
 import hashlib
 import re
 import shutil

@@ -3,8 +3,6 @@
 A form is sent to the back end as a message, so fields are named after the message's fields.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field

@@ -1,7 +1,5 @@
 """Read the form that a browser posts, within the size limit of the page."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncGenerator
 from dataclasses import dataclass, field
@@ -79,7 +77,7 @@ async def read_form_data(request: Request, file_bytes_max: int) -> FormData:
             raise HTTPException(413) from None
         texts = [(name, value) for name, value in parser.items if isinstance(value, str)]
         return FormData(ImmutableMultiDict(texts), is_too_large=True)
-    except (MultiPartException, ClientDisconnect, TimeoutError, ValueError):
+    except MultiPartException, ClientDisconnect, TimeoutError, ValueError:
         raise HTTPException(400) from None
     texts = []
     files = {}
@@ -92,7 +90,7 @@ async def read_form_data(request: Request, file_bytes_max: int) -> FormData:
     return FormData(ImmutableMultiDict(texts), files)
 
 
-async def _stream_body(request: Request, limit: int) -> AsyncGenerator[bytes, None]:
+async def _stream_body(request: Request, limit: int) -> AsyncGenerator[bytes]:
     """Yield the request's body up to ``limit`` bytes, and raise ``_TooLarge`` if there is more."""
     async for chunk in request.stream():
         if len(chunk) > limit:

@@ -4,8 +4,6 @@ A rejection has an error code and a list of ``faults``, which are validation err
 text. A form with an error sends nothing, so a page can call ``send`` on each of its forms without checking them first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Build the navigation menu from the user's permissions (``rights``)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

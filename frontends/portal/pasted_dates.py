@@ -1,7 +1,5 @@
 """Find and read the dates and ages in the cells of a pasted list."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Labels are compared in lowercase and without spaces or punctuation, so the patterns see "Pt. D.O.B." as "ptdob".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final

@@ -5,8 +5,6 @@ list the user selects the columns once, because a search with a visit date or a 
 suggest that the patient has no prescriptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import date

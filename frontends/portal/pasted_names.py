@@ -4,8 +4,6 @@ A name is read once, into the fields of Patient search. If "Mary Ann" is one fir
 search offers that patient, and the user selects her. No second reading is searched, because it could be another person's name.
 """
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from frontends.portal._pasted_name_cells import (

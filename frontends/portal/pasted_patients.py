@@ -1,7 +1,5 @@
 """Read names and birth dates from rows that were pasted from a spreadsheet or a schedule."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import date

@@ -3,8 +3,6 @@
 In doubt, rows get a group of their own. That costs one more answer, whereas a shared group may have no right answer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import replace

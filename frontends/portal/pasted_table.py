@@ -4,8 +4,6 @@ The text may come from a spreadsheet, a CSV file or a printed report, or may hav
 whole text.
 """
 
-from __future__ import annotations
-
 import csv
 import io
 import re

@@ -1,7 +1,5 @@
 """Load the portal's Jinja templates and define their filters."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from datetime import date, datetime

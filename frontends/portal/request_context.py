@@ -6,15 +6,13 @@ tokens and keys are derived from two cookie secrets: one for the session, and on
 sessions.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
 from functools import cached_property
-from typing import Any, Protocol, TypeVar
+from typing import Any, Protocol
 from urllib.parse import urlencode
 
 import structlog
@@ -53,7 +51,6 @@ from messages.session import SessionChecked, SignedIn, session_hash
 
 log = structlog.get_logger("pmp.portal")
 
-Parsed = TypeVar("Parsed", bound=BaseModel)
 _LOCAL_PATH = re.compile(r"/(?!/)[!-\[\]-~]{0,500}")
 """A path on this site: one leading slash, then printable ASCII without backslashes."""
 VISITOR = "visitor"
@@ -66,7 +63,7 @@ class HasErrors(Protocol):
     errors: dict[str, str]
 
 
-def parse_result(answer: Answer, model: type[Parsed]) -> Parsed:
+def parse_result[Parsed: BaseModel](answer: Answer, model: type[Parsed]) -> Parsed:
     """Parse the result in a reply as this model."""
     return model.model_validate_json(to_json(answer.result))
 
@@ -296,7 +293,9 @@ class RequestContext:
                 await self._sent_forms.remove(self._sender.form_id)
             raise
 
-    async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
+    async def read[Parsed: BaseModel](
+        self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any
+    ) -> Parsed:
         """Send a read-only query and return its result. Unlike with ``send``, each call is a new message."""
         is_public_list = model is ListRequested and fields["list"] in PUBLIC_LISTS
         if self.is_staff or not is_public_list:
@@ -312,7 +311,9 @@ class RequestContext:
         query: dict[str, Any] = {"list": name, "after": cursor or None, **fields}
         return await self.read(ListRequested, ListPage, **query)
 
-    async def read_one(self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any) -> Parsed:
+    async def read_one[Parsed: BaseModel](
+        self, name: str, returns: type[Parsed], only: str | None = None, /, **fields: Any
+    ) -> Parsed:
         """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found".
 
         The forms that the page creates afterward are refused if the row changes before they are posted.

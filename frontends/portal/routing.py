@@ -1,7 +1,5 @@
 """Register the portal's pages: their paths, who may open them, and which message types they send."""
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from collections.abc import Awaitable, Callable

@@ -3,8 +3,6 @@
 The list outlasts a session that times out. Signing out deletes it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date, datetime
 from typing import Final, Literal

@@ -9,8 +9,6 @@ Passwords are sealed for the workers. A query for patient data includes a public
 seal their result.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from collections import Counter

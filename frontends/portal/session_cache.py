@@ -6,8 +6,6 @@ the secret in the browser's cookie, so only that browser's requests can find and
 The cache lies inside the folder for uploads, ``settings.documents``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import secrets

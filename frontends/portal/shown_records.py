@@ -7,8 +7,6 @@ differs. So ``Form`` sends nothing, and Ann gets the form back with Bob's values
 The workers still check each message against the current state, because it can wait in a queue.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hashlib import sha256
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Define the settings and connections that all requests of one portal process share."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import datetime, tzinfo

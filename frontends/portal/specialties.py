@@ -4,8 +4,6 @@ Prescribers are compared with peers whose specialty has the same text, so the fi
 128).
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from frontends.portal.fields import Text

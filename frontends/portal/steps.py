@@ -1,7 +1,5 @@
 """Show several forms on one page, one for each action that a help desk ticket or a complaint allows next."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Any

@@ -1,7 +1,5 @@
 """Parse email addresses as people type them, or paste them from an email client."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

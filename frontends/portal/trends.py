@@ -4,8 +4,6 @@ A *cell* is a measure's value for one quarter, as text: a decimal number, "hidde
 measure does not apply.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from decimal import Decimal
 from itertools import pairwise

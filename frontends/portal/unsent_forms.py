@@ -4,8 +4,6 @@ The hidden inputs ``_token`` (the CSRF token), ``_id`` (the form's ID) and ``_un
 portal.
 """
 
-from __future__ import annotations
-
 import json
 
 from starlette.datastructures import ImmutableMultiDict

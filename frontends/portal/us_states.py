@@ -1,7 +1,5 @@
 """The states, territories and military regions of US addresses, by their postal codes."""
 
-from __future__ import annotations
-
 from typing import Final
 
 US_STATES: Final = {

@@ -1,7 +1,5 @@
 """Remember which documents a session has received, so that an administrator cannot accept several of them unseen (rule 4)."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from frontends.portal.request_context import RequestContext

@@ -1,7 +1,5 @@
 """Format dates, sizes, validation errors and the back end's rejections for display."""
 
-from __future__ import annotations
-
 import re
 from datetime import date, datetime, tzinfo
 from typing import Final

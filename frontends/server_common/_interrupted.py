@@ -1,7 +1,5 @@
 """Answer the requests that a stopping server cancels with 503, which clients retry. uvicorn would send 500."""
 
-from __future__ import annotations
-
 import asyncio
 
 from starlette.datastructures import Headers

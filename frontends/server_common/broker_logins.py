@@ -4,8 +4,6 @@ We store no passwords for these clients. A login, which is a user and a password
 it. That connection (a ``Publisher``) is then used for the client's messages.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import binascii
@@ -304,7 +302,7 @@ def _parse_basic_auth(authorization: str) -> _Login:
     scheme, _, encoded = authorization.partition(" ")
     try:
         user, colon, password = base64.b64decode(encoded, validate=True).decode().partition(":")
-    except (binascii.Error, ValueError):
+    except binascii.Error, ValueError:
         colon = user = password = ""
     if scheme.lower() != "basic" or not colon or not user:
         raise NotAuthorised("Authenticate with your RabbitMQ username and password (HTTP Basic).", code="login_missing")

@@ -1,7 +1,5 @@
 """Load a server's TLS certificate before it starts, and reload it after a renewal without a restart."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import ssl
@@ -78,7 +76,7 @@ class Certificate:
     def _load(self, pem: bytes) -> _Loaded:
         try:
             leaf = x509.load_pem_x509_certificates(pem)[0]
-        except (ValueError, x509.InvalidVersion):
+        except ValueError, x509.InvalidVersion:
             self._refuse("it does not contain a valid certificate in PEM format")
         if b"PRIVATE KEY-----" not in pem:
             self._refuse("it does not contain a private key. Append the key after the certificates")

@@ -1,7 +1,5 @@
 """Tell from which network address a request came."""
 
-from __future__ import annotations
-
 from ipaddress import IPv6Address, ip_address
 
 from starlette.requests import Request

@@ -1,7 +1,5 @@
 """Check that other machines can reach our web servers only over TLS (rule 63)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from pathlib import Path
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """Reject cross-site requests (CSRF and DNS rebinding), and add security headers to every response."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 from urllib.parse import urlsplit

@@ -4,8 +4,6 @@ The report is a ``DispensationUploadsDelayed`` message. Despite its name, it car
 uploads, a full disk (``disk_fault``), and any other failure (``server_fault``).
 """
 
-from __future__ import annotations
-
 import re
 import socket
 from collections.abc import Callable

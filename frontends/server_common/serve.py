@@ -1,7 +1,5 @@
 """Serve a small web application on one address until the process stops."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import resource

@@ -1,7 +1,5 @@
 """Load the templates of a package with web pages."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from jinja2 import Environment, PackageLoader, StrictUndefined

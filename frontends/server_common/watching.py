@@ -3,8 +3,6 @@
 Throughout this module, ``stopping`` is the event that is set when the process begins to shut down.
 """
 
-from __future__ import annotations
-
 import asyncio
 import signal
 import socket

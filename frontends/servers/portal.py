@@ -4,8 +4,6 @@ The portal gets only the few settings that it needs. It has no database access, 
 as messages, which become operator alerts.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import socket

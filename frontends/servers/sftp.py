@@ -3,8 +3,6 @@
 An upload is first saved in the spool, a folder on disk. The spool publisher then sends it to RabbitMQ as the pharmacy's user.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

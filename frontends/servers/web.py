@@ -3,8 +3,6 @@
 Settings call the HTTP API the "entrance".
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 import socket

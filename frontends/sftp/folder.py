@@ -6,8 +6,6 @@ No path from a client reaches the disk. Some clients report success even though 
 rejected is rejected at ``open`` or ``write``.
 """
 
-from __future__ import annotations
-
 import posixpath
 import stat
 import unicodedata

@@ -1,7 +1,5 @@
 """Read the SFTP server's host keys and the clients' public keys."""
 
-from __future__ import annotations
-
 import hmac
 from collections.abc import Sequence
 from pathlib import Path

@@ -4,8 +4,6 @@ The spool publisher (``intake.courier``) sends uploads to RabbitMQ with the send
 user itself, and a key login is mapped to a user in the settings.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import socket

@@ -3,8 +3,6 @@
 The ``UploadFolder`` implements the SFTP operations. It submits a file only if the client itself has closed it.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 import asyncssh

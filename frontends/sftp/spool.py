@@ -6,8 +6,6 @@ file name. Writing the record is the commit. Data without a record is from a bro
 An entry is complete unless it has a temporary name, such as ``a.dat.part``, which the client is going to change.
 """
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import fcntl

@@ -1,7 +1,5 @@
 """Publish the spool's complete files, each with its sender's RabbitMQ user, and report those that wait too long."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import suppress

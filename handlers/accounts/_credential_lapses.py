@@ -6,8 +6,6 @@ An expiration from a license list may be the list's mistake. So the list's rows 
 These are steps of a sweep. Each bare ``yield`` lets the scheduler commit the changes that have been queued so far.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import replace
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """Warn administrators of the delayed queues in which a withdrawal of access may be waiting (rules 20, 21)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Final

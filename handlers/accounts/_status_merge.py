@@ -9,8 +9,6 @@ Each report takes one of three paths:
 On every path, a lapse does not end a sanction. If a revoked license is reported as lapsed, it stays revoked.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, datetime, timedelta
 from typing import Final, Literal

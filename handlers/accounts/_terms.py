@@ -1,7 +1,5 @@
 """Publish the terms of use, announce them at a login, and record that a user has accepted them (rule 26)."""
 
-from __future__ import annotations
-
 from handlers.accounts.signed_in import find_unaccepted_terms
 from handlers.context import AnyContext, HandlerContext
 from handlers.outcomes import DONE, Defer, Done, Refuse

@@ -5,10 +5,6 @@ example). The account is active again only when no cause is left. The "ground" o
 "reason" is the administrator's own text.
 """
 
-from __future__ import annotations
-
-from typing import TypeVar
-
 from handlers.accounts.access_notices import notify_of_access
 from handlers.accounts.late_suspensions import bar_if_deactivated_since
 from handlers.accounts.numbers import check_may_reopen
@@ -29,11 +25,10 @@ from messages.account import AccountDeactivated, AccountReinstated, AccountRevok
 from store.accounts import credentials, suspensions
 from store.accounts.accounts import Account
 
-M = TypeVar("M", AccountSuspended, AccountRevoked, AccountDeactivated, AccountReinstated)
-Closing = TypeVar("Closing", AccountSuspended, AccountRevoked, AccountDeactivated)
 
-
-async def _load_for_decision(context: HandlerContext[M], decision: Decision) -> tuple[Account, State]:
+async def _load_for_decision[M: (AccountSuspended, AccountRevoked, AccountDeactivated, AccountReinstated)](
+    context: HandlerContext[M], decision: Decision
+) -> tuple[Account, State]:
     """Lock the account and return it with its next state. Refuse a decision that its current state does not allow."""
     account = await lock_account(context, context.message.account_id)
     state = NEXT_ACCOUNT_STATE[account.state][decision]
@@ -84,7 +79,7 @@ async def deactivate_account(context: HandlerContext[AccountDeactivated]) -> Don
     return Done({"state": state})
 
 
-async def _remove_access(
+async def _remove_access[Closing: (AccountSuspended, AccountRevoked, AccountDeactivated)](
     context: HandlerContext[Closing], account: Account, state: State, *, is_temporary: bool = False
 ) -> None:
     """Store the new state and its reason."""
@@ -105,7 +100,7 @@ async def _remove_access(
     await set_account_state(context, account, state)
 
 
-def _describe_reason(message: Closing) -> str:
+def _describe_reason[Closing: (AccountSuspended, AccountRevoked, AccountDeactivated)](message: Closing) -> str:
     return "\n".join(filter(None, (REASON_TEXTS[message.ground], message.reason)))
 
 

@@ -4,8 +4,6 @@ A user who was told of a suspension, or may have been, is always told of its end
 A delegate's emails about one supervisor are paired in the same way.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from typing import Final, Literal

@@ -7,8 +7,6 @@ For example, a physician's license and DEA registration have both lapsed. When s
 account is reinstated. She gets an *update*: the email about the DEA registration, which also says that we received the renewal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -4,8 +4,6 @@ A new address takes effect when its owner opens the link that was sent to it. A 
 *starts* it instead, it is a change request, which a second administrator must also approve (rule 125).
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from pydantic import JsonValue

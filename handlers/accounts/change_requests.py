@@ -1,7 +1,5 @@
 """Open and end change requests, which are changes to an account that need an administrator's approval (rule 125)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.context import Context

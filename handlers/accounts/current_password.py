@@ -4,8 +4,6 @@ The password is optional, because some portals verify it with their own login. H
 steps: read the stored hash, compare the password outside the transaction, and act on the result inside the transaction.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

@@ -8,8 +8,6 @@ A decision or the end of a link can also change an applicant's registration. So 
 ``handlers.registration.supervisors``, and call ``decide_link`` and ``end_link``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final, Literal
 

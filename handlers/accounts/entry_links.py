@@ -4,8 +4,6 @@ Such a link proves only that the person can read a mailbox, so its session has f
 link's secret is stored.
 """
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from handlers.accounts.passwords import decrypt_secret

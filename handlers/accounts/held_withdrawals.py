@@ -1,7 +1,5 @@
 """Find the accounts that keep their access only because we have not processed a message (rules 20, 21)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import date, datetime
 from typing import Final

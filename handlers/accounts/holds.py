@@ -6,8 +6,6 @@ of the prescribers on the list, or end too many sanctions, they are *held* until
 confirms them. Otherwise they take effect. A new sanction and a renewal never wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from datetime import date, datetime
 from typing import Final, Literal

@@ -3,8 +3,6 @@
 The account stays deactivated, but its user is barred from acting for a pharmacy, as if the suspension had come in time.
 """
 
-from __future__ import annotations
-
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import HandlerContext
 from handlers.rights.users import lock_account

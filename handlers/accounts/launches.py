@@ -4,8 +4,6 @@ In a launch, the user opens the portal from a patient's chart. The EHR identifie
 and the resulting session can open only the one patient request that is named by ``request_id``.
 """
 
-from __future__ import annotations
-
 from handlers.accounts.practitioners import find_practitioner_account
 from handlers.accounts.sessions import (
     SESSION_OVER,

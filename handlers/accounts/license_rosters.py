@@ -1,7 +1,5 @@
 """Receive a roster of the state's controlled substance (CSP) registrations from the licensing system (rules 5, 21)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field, replace
 

@@ -9,8 +9,6 @@ one is reported for its user. For example, the dentist's license is revoked by a
 active. That message may mean the pharmacist, so it reaches the shared status, and the dentist's revocation remains.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from itertools import pairwise
 

@@ -9,8 +9,6 @@ The refusals here have ``keeps_writes=True``, which commits the transaction alth
 failure is counted.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime, timedelta
 

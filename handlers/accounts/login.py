@@ -8,8 +8,6 @@ The "owner" of an address is an account, or the registration of an applicant who
 the password is compared before the transaction, and the handler finds the result in ``context.prepared``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta

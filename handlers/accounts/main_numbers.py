@@ -3,8 +3,6 @@
 A status belongs to its number, so replacing the number could end a sanction that nobody has lifted.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from handlers.context import AnyContext, HandlerContext

@@ -5,8 +5,6 @@ generates both and sends them sealed, which means encrypted to the workers' publ
 secret.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field, replace
 from functools import partial

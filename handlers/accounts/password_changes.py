@@ -5,8 +5,6 @@ it happens before the transaction: a ``read_first`` function supplies ``context.
 whose result the handler finds in ``context.prepared``.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, timedelta
 

@@ -4,8 +4,6 @@ A portal sends each password "sealed": encrypted to the workers' public key, tog
 and the time. The vault holds the private keys and computes the hashes.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import date, timedelta

@@ -5,8 +5,6 @@ candidate accounts, and exactly one account must be in all the sets. For example
 and B, and the NPI matches only A, the result is A.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, Protocol

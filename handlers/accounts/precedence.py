@@ -13,8 +13,6 @@ The order of arrival matters in these cases, which the next current list correct
 - If the stored status is a lapse, an older sanction that arrives late counts, even if a list in between had ended it.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field, replace

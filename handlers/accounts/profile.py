@@ -1,7 +1,5 @@
 """Store the changes that a user reports, such as a new workplace, and decide whether the user is still eligible (rule 22)."""
 
-from __future__ import annotations
-
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context, HandlerContext
 from handlers.outcomes import DONE, Done, Refuse

@@ -4,8 +4,6 @@ The checks read the account's current state, so it does not matter how a passwor
 They receive the template variables that were stored when the email was queued.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date, timedelta
 

@@ -1,7 +1,5 @@
 """Let an administrator record the renewal of one user's CSP registration, before a license list shows it (rule 21)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 from typing import Final

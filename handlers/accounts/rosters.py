@@ -3,8 +3,6 @@
 No link ends by itself, because a supervisor who works only in an EHR may have no password with which to confirm.
 """
 
-from __future__ import annotations
-
 import math
 from collections.abc import AsyncIterator, Iterable
 from datetime import date, timedelta

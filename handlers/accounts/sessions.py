@@ -5,8 +5,6 @@ The portal picks a random secret for each session, and the workers know only its
 Code that changes an account's state, password or address, or decides a registration, must end all of its sessions.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -3,8 +3,6 @@
 The description is computed for each request and never stored.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from handlers.context import Context

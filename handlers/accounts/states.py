@@ -1,7 +1,5 @@
 """The states of an account, and the words for reasons and credentials in emails (rules 20, 21)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date
 from types import MappingProxyType

@@ -4,8 +4,6 @@ A cause is an administrator's decision or an expired credential: the state contr
 DEA registration or the state license.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 
 from handlers.accounts.access_notices import notify_of_access

@@ -1,7 +1,5 @@
 """Daily scheduled jobs ("sweeps") for accounts: send expiration warnings, start and end suspensions, and delete old data."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import time, timedelta
 from functools import partial

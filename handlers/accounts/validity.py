@@ -4,8 +4,6 @@ A license list describes one day. A list from February 10 that says "expires Feb
 renewed on February 20. From March 1 on, that registration is *unconfirmed*, which neither suspends nor reinstates an account.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from dataclasses import replace
 from datetime import date, datetime, timedelta

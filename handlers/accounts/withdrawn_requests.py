@@ -1,7 +1,5 @@
 """End a change request because of something that its user has done (rule 125)."""
 
-from __future__ import annotations
-
 from handlers.accounts.change_requests import describe_request, end_request
 from handlers.accounts.suspensions import record_account_change
 from handlers.context import Context

@@ -5,8 +5,6 @@ information) and CDI (the ingredients of a compound). Nobody can correct an old 
 identified or shown.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 from types import MappingProxyType

@@ -5,8 +5,6 @@ A later extract must leave the program's fills there, whether it names that numb
 A new fill with only that NPI may be the seller's or the buyer's, so it is rejected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence, Set
 from typing import Final, NamedTuple
 

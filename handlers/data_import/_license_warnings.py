@@ -1,7 +1,5 @@
 """Tell the operator what a row of the license list did to an account, or why it was ignored although it differs."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Final, NamedTuple, assert_never
 

@@ -1,7 +1,5 @@
 """Compare an imported row with the account that already has its ID. An import changes no account (rule 130)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import date
 from typing import Final

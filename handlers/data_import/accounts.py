@@ -4,8 +4,6 @@ A row is either rejected (``RowRefused``) or stored, possibly with warnings. A c
 impossible value, is left out of the row with a warning, unless the account cannot work without it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Import the links between delegates and their supervisors from a state's previous system (rules 7 and 130)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

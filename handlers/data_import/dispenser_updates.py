@@ -3,8 +3,6 @@
 An empty cell keeps the stored value. So does a cell whose value was edited in this system, and the operator is told of that.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container
 from dataclasses import dataclass, replace
 from datetime import date

@@ -1,7 +1,5 @@
 """Import dispensers from a state's previous system, with their closing days and exemptions (rules 40 to 43, 130)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from datetime import date, timedelta

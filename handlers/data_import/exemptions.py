@@ -3,8 +3,6 @@
 An exemption is recognized by its reason and its first day. A later row can move its end, unless that was set in this system.
 """
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Final
 

@@ -6,8 +6,6 @@ without validation, because what an older release stored must be exported even i
 Patient IDs are hashes, so the patients' names are looked up in their fills.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ earlier row of its extract. All other problems are warnings. An imported fill is
 as the pharmacy's report for a day, and causes no notification.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime

@@ -4,8 +4,6 @@ Accounts from the state's previous system have no password. An operator puts the
 scheduled job then sends each day's share.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.accounts.access_notices import notify_invited

@@ -3,8 +3,6 @@
 An extract is a file of fills from the state's previous system, which is imported in batches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple

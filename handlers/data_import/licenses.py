@@ -7,8 +7,6 @@ A list arrives in batches. A row that would suspend an account for an expiration
 Otherwise they are *held* until an operator confirms their number. ``handlers.accounts.holds`` has these rules.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

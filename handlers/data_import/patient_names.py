@@ -3,8 +3,6 @@
 A patient ID is a hash that cannot be reversed, so the names come from the patient's fills (rule 113).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import date
 from typing import Final, Literal

@@ -3,8 +3,6 @@
 A state has about as many reviews as fills, so a batch is read and written with a few statements, and not row by row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Mapping, Sequence
 
 from handlers.context import AnyContext, HandlerContext

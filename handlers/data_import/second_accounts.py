@@ -1,7 +1,5 @@
 """Recognize a row of an extract whose person has also registered here, under another account ID (rule 130)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from handlers.accounts.license_scopes import describe_person

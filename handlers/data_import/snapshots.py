@@ -1,7 +1,5 @@
 """Compare an extract of fills with earlier ones, and void the fills that it no longer contains (rule 130)."""
 
-from __future__ import annotations
-
 from handlers.context import HandlerContext
 from handlers.outcomes import Done, Refuse
 from handlers.registry import ReplyPolicy, handles

@@ -3,8 +3,6 @@
 Once nobody is left to invite, it clears the queue of the users who no longer need an invitation.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable
 from functools import partial
 

@@ -4,8 +4,6 @@ An import from the state's previous system is sent in batches, one message each.
 stored, or is rejected. A rejected row does not affect the rest of its batch.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Any

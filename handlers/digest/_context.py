@@ -4,8 +4,6 @@ For example, on a Monday the last email was on Sunday, and the last one on a bus
 covers Sunday, ``while_new`` Friday through Sunday, and ``while_listed`` the last 30 days. The Dashboard adds Monday to each.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Define one row of a section of the digest."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date
 

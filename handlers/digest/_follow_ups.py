@@ -3,8 +3,6 @@
 A *follow-up* is a task that is dealt with outside the system, such as by a phone call, so an administrator marks it as done.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from typing import Final

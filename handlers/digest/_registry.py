@@ -3,8 +3,6 @@
 The decorators spell out their options, so that a type checker can check each declaration. ``Section`` describes them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import cache, wraps
 

@@ -4,18 +4,14 @@ Use ``first_rows`` for finished rows, ``format_on_demand`` or ``collect_rows`` f
 ``query_rows`` for a list that is too long to load.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace
-from typing import TypeVar
 
 from handlers.digest._entry import DigestEntry, to_entry
 
 ROWS_MAX = 50
 """The number of rows that a section formats at once, and that the support staff's list shows."""
 
-T = TypeVar("T")
 LoadEntries = Callable[[int, int], Awaitable[Sequence[DigestEntry]]]
 """Return a part of a section's rows, given how many rows to skip and how many to return at most."""
 
@@ -60,7 +56,9 @@ def first_rows(rows: Sequence[DigestEntry | str], number: int | None = None) -> 
     return format_on_demand(rows, to_entry, number)
 
 
-async def collect_rows(pages: AsyncIterator[Sequence[T]], format_row: Callable[[T], DigestEntry | str]) -> SectionRows:
+async def collect_rows[T](
+    pages: AsyncIterator[Sequence[T]], format_row: Callable[[T], DigestEntry | str]
+) -> SectionRows:
     """Return a section with the items of a paginated query."""
     return format_on_demand([item async for page in pages for item in page], format_row)
 
@@ -74,7 +72,7 @@ async def query_rows(row_count: int, load_entries: LoadEntries, *, page_rows: in
     return replace(rows, is_paged_by_database=rows.left_out > 0)
 
 
-def format_on_demand(
+def format_on_demand[T](
     items: Sequence[T], format_row: Callable[[T], DigestEntry | str], number: int | None = None
 ) -> SectionRows:
     """Return a section with these items. Those after the first ``ROWS_MAX`` are formatted only when they are read."""

@@ -9,8 +9,6 @@ A section is one of three kinds:
 The remaining options are independent of each other, and most sections set none of them.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -6,8 +6,6 @@ Earlier releases stored a list of sentences, or a mapping from sentences to fiel
 Reading takes the newer of the two positions, and accepts all three forms.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import fields
 from datetime import date

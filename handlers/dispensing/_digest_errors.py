@@ -4,8 +4,6 @@ An error is either a file that failed as a whole, or the rejected records of one
 pharmacy's number, which may be empty, and its ``seq`` identifies the file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date, timedelta
 from functools import partial

@@ -6,8 +6,6 @@ The Dashboard shows a row's ``name`` as a link to its ``reference``. The email h
 * Email: Main Street Pharmacy (AB1234563), 860-555-0100: no data reported for March 3, 2026
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import date
 from functools import partial

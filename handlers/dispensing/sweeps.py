@@ -4,8 +4,6 @@ Each reminder of missing days is sent once, because its key prevents a second co
 due. For example, if the job does not run on a pharmacy's third overdue day, the next run sends that day's reminder.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from datetime import date
 from functools import partial

@@ -1,7 +1,5 @@
 """Read the CSV files in which an operator corrects the drug table, or lists the labelers of devices (rule 44)."""
 
-from __future__ import annotations
-
 import unicodedata
 from collections.abc import Iterator, Mapping
 from typing import Final, NamedTuple

@@ -4,8 +4,6 @@ A strength has one mass for each ingredient, and may end in a denominator that t
 ingredients: 7.5 mg in 15 mL, and 325 mg in 15 mL. A text that is only partly understood gives no result.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from decimal import Decimal

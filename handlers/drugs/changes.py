@@ -14,8 +14,6 @@ a product. Each entry has a source:
 A product that leaves the directory stays in the table, because patients' prescription histories still name it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, replace
 from datetime import datetime

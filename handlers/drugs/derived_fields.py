@@ -4,8 +4,6 @@ A drug's schedule and its class, such as opioid, follow from the substances, whi
 What the source (the FDA or an operator) says counts only where that table has no answer.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace

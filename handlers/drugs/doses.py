@@ -20,8 +20,6 @@ Buprenorphine counts as 0 MME, and is given in milligrams a day instead. A dose 
 injection, a product with two opioids, a quantity in the wrong unit, or a result so large that the input must be wrong.
 """
 
-from __future__ import annotations
-
 from decimal import Context, Decimal, InvalidOperation
 from functools import lru_cache
 from types import MappingProxyType

@@ -3,8 +3,6 @@
 A dosage form is free text, such as ``ER tablet`` or ``oral solution``. The route is the way into the body.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.drugs.substances import split_words

@@ -4,8 +4,6 @@ A composition is a drug's ingredients, strength and dosage form as text: ``hydro
 ``tablet``. Ingredients are named without their salt, so hydrocodone bitartrate is hydrocodone.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping, Sequence

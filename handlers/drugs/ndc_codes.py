@@ -3,8 +3,6 @@
 An NDC such as 00093-0058-01 names a labeler, a product and a package. An entry applies to all NDCs that begin with its digits.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from messages.values.identifiers import NDC_DIGITS, is_digits, normalize_ndc

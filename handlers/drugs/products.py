@@ -5,8 +5,6 @@ class (such as opioid), a route and a strength. ``derived_fields.py`` derives th
 from what the source (the FDA or the operator) says becomes a ``ProductNote`` for the operator who loads the file.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace

@@ -5,8 +5,6 @@ codeine is in Schedule II, a tablet of 30 mg with acetaminophen is in III, and a
 brand, a word stem or a substance name that suggests a monitored substance.
 """
 
-from __future__ import annotations
-
 import re
 import tomllib
 from collections.abc import Mapping, Sequence

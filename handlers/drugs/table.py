@@ -5,8 +5,6 @@ directory, or the labelers of devices (diabetes supplies). Nothing is stored her
 ``DrugFiles``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from typing import Final

@@ -1,7 +1,5 @@
 """Count the fills whose drug is not in the drug table (rule 44). Patient reports cannot assess them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from datetime import date

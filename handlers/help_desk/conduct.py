@@ -4,8 +4,6 @@ A case is opened by a complaint that someone misused the system. Each later acti
 referral to an outside agency, or the outcome that closes the case. People know a case by its ``reference`` number.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final
 

@@ -1,7 +1,5 @@
 """Check the reminders about tickets and complaints just before they are sent (rules 25, 71 and 74)."""
 
-from __future__ import annotations
-
 from handlers.reminders import QueuedEmail, Variables, Withhold, reminder
 from handlers.rights.conduct_cases import lacks_reviewer
 from store.help_desk import ticket_targets

@@ -4,8 +4,6 @@ Each table maps a state and an action (``Act``) to the next state, or to the ref
 allowed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date, datetime, timedelta
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Scheduled jobs ("sweeps") that report unauthorized senders and warn about late tickets (rules 25, 61, 71, 74)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from datetime import datetime
 from functools import partial

@@ -4,8 +4,6 @@ Only business hours count: Monday to Friday, 8:00 to 17:00, except holidays. One
 of one day, so two business days from Monday 15:00 end on Wednesday 15:00. For critical tickets, the clock never stops.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta
 

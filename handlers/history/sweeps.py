@@ -1,7 +1,5 @@
 """Follow up on law enforcement requests: close, remind and expire (rules 96, 97)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Describe the days that a dispenser has skipped, for the administrators' lists (rule 42)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.dispensing.days.coverage import iter_days

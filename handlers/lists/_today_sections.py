@@ -4,8 +4,6 @@ Most sections are read afresh. One that would take too long shows the rows that 
 those that were completed since, and says how old they are.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import date, timedelta

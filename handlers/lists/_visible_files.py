@@ -4,8 +4,6 @@ For example, a vendor reports for two pharmacies, and then loses one. The other'
 files, which name no pharmacy, but nothing that the vendor has ever sent for its former customer.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import Any

@@ -1,7 +1,5 @@
 """The list that tells administrators which medical marijuana cards are loaded (rule 101)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import asdict
 

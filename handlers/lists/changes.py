@@ -1,7 +1,5 @@
 """Define the list of account change requests that are waiting for an administrator's decision (rule 125)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Literal

@@ -1,7 +1,5 @@
 """Define the lists of links between delegates and supervisors (rules 7, 23)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import timedelta
 

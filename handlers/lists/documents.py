@@ -1,7 +1,5 @@
 """Send the file of a registration's document to its applicant or to an administrator, part by part (rules 4, 62)."""
 
-from __future__ import annotations
-
 from handlers.context import HandlerContext
 from handlers.history.disclosure.answers import validate_reply_key
 from handlers.outcomes import Done, Refuse

@@ -1,7 +1,5 @@
 """Define the administrators' list of quarterly statistics. It only reads what a scheduled job has stored (rule 128)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.context import AnyContext

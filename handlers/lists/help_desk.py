@@ -1,7 +1,5 @@
 """Define the lists of help desk tickets and misconduct cases (rules 25, 64, 70 to 75)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Any, Final, get_args

@@ -1,7 +1,5 @@
 """Define the lists for law enforcement: cases, and the agencies with their staff and training (rules 8, 24)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Define the lists of a reader's own pharmacies and their unreported days, and the lookup of a drug (rules 42, 43, 61)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date, datetime
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Define the public list that describes the program to portals: its roles, password rules and contact (rules 3, 26, 30)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from handlers.accounts.passwords import list_unmet_requirements

@@ -1,7 +1,5 @@
 """Define the administrators' lists of proposals to merge or separate patients. They contain no names (rule 117)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Define the lists of registrations: an applicant's own, and all of them for administrators (rules 6, 11, 62)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from typing import get_args

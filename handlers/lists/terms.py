@@ -1,7 +1,5 @@
 """The list of the terms of use, which everybody may read (rule 26)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.context import AnyContext

@@ -4,8 +4,6 @@ The list has the first rows of every section, or else one page of one section. R
 ``handlers.digest`` explains the sections.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from functools import partial

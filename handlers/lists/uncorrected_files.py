@@ -1,7 +1,5 @@
 """Define the administrators' list of files whose errors have not been corrected (rule 47)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Final
 

@@ -3,8 +3,6 @@
 Each letter becomes a bracket expression with all of its variants. For example, ``Jo`` becomes ``[JjĴĵ…][OoÒÓ…]``.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections import defaultdict

@@ -3,8 +3,6 @@
 Peers have the same role and specialty. A fill is "not assessed" if its drug, dose or days' supply is unknown.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from fractions import Fraction

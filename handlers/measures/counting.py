@@ -4,14 +4,12 @@ The result has a cell for each measure and column: ``all`` fills, or those that 
 written as a number, such as 202607.
 """
 
-from __future__ import annotations
-
 from calendar import month_name
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from datetime import date, datetime
 from functools import partial
-from typing import Final, Protocol, TypeVar
+from typing import Final, Protocol
 
 from handlers.measures.fills import Fill, build_fills
 from handlers.measures.pages import Page, build_duty_scope, build_read_window, read_page
@@ -30,7 +28,6 @@ from store.measures import reading
 from store.measures.reading import Account, Window
 from store.reviews.treatments import to_month_number
 
-_T = TypeVar("_T")
 _Cells = dict[CellKey, Cell]
 _ACCOUNTS_PER_PAGE: Final = 500
 _MONTHS_PER_QUARTER: Final = 3
@@ -43,7 +40,7 @@ _LOOKBACK_MEASURES: Final = ("long_acting_new", "multiple_providers")
 class Read(Protocol):
     """Runs a function in a read-only transaction, as ``Store.read`` does."""
 
-    def __call__(self, unit: Callable[[Transaction], Awaitable[_T]], /) -> Awaitable[_T]:
+    def __call__[T](self, unit: Callable[[Transaction], Awaitable[T]], /) -> Awaitable[T]:
         """Return the result of the function."""
 
 

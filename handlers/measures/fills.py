@@ -3,8 +3,6 @@
 A fill's supply starts on the day it was filled, even if an earlier supply has not run out.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal

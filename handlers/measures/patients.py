@@ -5,8 +5,6 @@ Days are numbered from the quarter's first day, which is 0, so earlier days are 
 morphine milligram equivalents. A set of days is an integer with one bit for each day: days 1 to 3 are ``0b1110``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from decimal import Decimal

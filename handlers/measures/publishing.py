@@ -1,7 +1,5 @@
 """Turn a quarter's exact statistics into those that the portal publishes. No hidden value gets past here (rule 128)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import date, datetime
 from fractions import Fraction

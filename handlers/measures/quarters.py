@@ -1,7 +1,5 @@
 """Calendar quarters, with names such as ``2026-Q3``, and other ranges of days."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from datetime import date, timedelta

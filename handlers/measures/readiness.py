@@ -3,8 +3,6 @@
 The statistics are read from the projection: a copy of the fills, sorted by patient, that the scheduler keeps up to date.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from handlers.history.contents.completeness import assess_completeness

@@ -1,7 +1,5 @@
 """Define the quarterly measures, and the types that hold a quarter's statistics (rule 126)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from decimal import Decimal

@@ -5,8 +5,6 @@ behind it, or behind its difference from a parent cell: one that counts the same
 an opioid and 495 of them have Medicaid, the 495 is hidden, because a reader could subtract it and learn about 5 people.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from typing import Final, get_args

@@ -4,8 +4,6 @@ All pages must be read in one transaction. Otherwise a merge, or a revision of a
 page to an earlier one or the other way, and the table would lack them or have them twice.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Make the codes that stand for patients, prescribers and pharmacies in a study's table (rule 129)."""
 
-from __future__ import annotations
-
 import hmac
 import secrets
 from collections.abc import Iterable, Sequence, Set

@@ -4,8 +4,6 @@ Any field of a record can contain any text, because many checks only warn and an
 Each cell is a date, a number, a code, a value from a fixed list, or a value from the drug table. An unknown value is empty.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Sequence
 from datetime import date

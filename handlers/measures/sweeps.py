@@ -1,7 +1,5 @@
 """Scheduled jobs (sweeps) that compute the quarterly statistics for administrators, and email prescribers theirs (rule 128)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Write a quarter's statistics as CSV. Text is escaped so that a spreadsheet does not take it for a formula."""
 
-from __future__ import annotations
-
 import csv
 import io
 from collections.abc import Iterable, Sequence

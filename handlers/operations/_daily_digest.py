@@ -1,7 +1,5 @@
 """Read every section of the digest, remember what it had, and email it to the administrators and the support staff (rule 11)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from functools import partial

@@ -7,8 +7,6 @@ A section holds tasks (``needs_you``), a standing list that never empties, or ne
 stand for several *items*: the row "3 messages failed" counts as three.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from datetime import date

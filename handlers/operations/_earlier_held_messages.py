@@ -3,8 +3,6 @@
 Both functions are steps of a scheduled job. They yield after each message, so that the scheduler can commit in between.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from functools import partial
 from typing import Final

@@ -4,8 +4,6 @@ A task names the account or the pharmacies that use the address. It gives the ad
 several contacts (rule 27).
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Describe what is failing, as rows of the administrators' daily digest."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final

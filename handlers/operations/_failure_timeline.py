@@ -7,8 +7,6 @@ Wednesday's email (``attempted_at``), and that Monday's was delivered. So the ad
 Every list of failures or times in this module begins with the newest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime, timedelta
 from typing import Final

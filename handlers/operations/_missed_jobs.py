@@ -1,7 +1,5 @@
 """Find the daily jobs that were overdue at midnight. They stay overdue until they run, although their next run is not due yet."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Delete data whose retention period has ended. Each function handles one page of rows, and returns their number."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from math import ceil
 from typing import Final

@@ -1,7 +1,5 @@
 """Alert the operator about the sections that the Dashboard or the daily email could not show (rule 11)."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

@@ -4,8 +4,6 @@ Every site with many recipients has some dead addresses. Unlike a heartbeat of `
 broken alias or IMAP client.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final
 

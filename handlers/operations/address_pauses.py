@@ -4,8 +4,6 @@ A *suppression* marks an address as not working. After each of its failures, the
 *pause*. The suppression ends when an email that was sent after a pause has not bounced.
 """
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from handlers.operations.bounce_waves import BOUNCE_DELAY_MAX

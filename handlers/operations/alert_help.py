@@ -3,8 +3,6 @@
 Each TOML table is named after one alert.
 """
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Mapping
 from dataclasses import dataclass

@@ -8,8 +8,6 @@ months never add up to a wave. For example, if 1,000 reminders go out and 30 add
 status, that is a wave. If the same 30 have bounced every week, it is not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Notice that the date has jumped ahead, before the daily jobs suspend accounts and delete data by it."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Final
 

@@ -4,8 +4,6 @@ Only the process that stored a failure can end it. So a failure counts only whil
 replaces it fails too, or one process after another does (a crash loop).
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

@@ -4,8 +4,6 @@ They are in the order of the email. The first argument is a section's place amon
 it never changes, and neither does a ``key``.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from datetime import timedelta

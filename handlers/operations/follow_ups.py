@@ -4,8 +4,6 @@ These tasks are rows in the follow-up sections of the administrators' digest. Th
 with the account's ID, followed by a space if there is more.
 """
 
-from __future__ import annotations
-
 from handlers.context import HandlerContext
 from handlers.digest import sections
 from handlers.outcomes import DONE, Done, Refuse

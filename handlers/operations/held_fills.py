@@ -1,7 +1,5 @@
 """Decide which failed submissions keep fills out of patient reports, and whose reports they concern (rule 90)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from datetime import datetime
 from typing import Final, NamedTuple

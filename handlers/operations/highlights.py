@@ -7,8 +7,6 @@ For example, a task that first appears on Saturday is new in Saturday's, Sunday'
 it with Friday's. That day is the *baseline*.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence

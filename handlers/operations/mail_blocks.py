@@ -7,8 +7,6 @@ block therefore ends only when one of its addresses gets an email and the others
 of them. A delivery alone is not enough, because another provider may have used the same status once.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ Emails that a person is waiting for, such as password resets, may use the whole 
 *scheduled* emails (reminders and invitations) stop first. The relay applies these limits in ``workers/relay/mail_queue.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Say what the projection must still do, in the same words for `pmp status` and the console."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from handlers.program.dates import format_count

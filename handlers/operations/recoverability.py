@@ -1,7 +1,5 @@
 """Explain why the last backup and the journal would not be enough to recover everything, or why a recovery is due."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 

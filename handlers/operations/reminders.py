@@ -1,7 +1,5 @@
 """Update the support staff's list just before it is sent, and state why the other emails to staff need no check."""
 
-from __future__ import annotations
-
 from handlers.digest import Section, sections
 from handlers.operations._daily_digest import load_email_context
 from handlers.operations._daily_email import build_ticket_list

@@ -1,14 +1,12 @@
 """Keep a failing section of the Dashboard or the daily email from hiding the others, or from losing its news (rule 11)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date
 from pathlib import PurePath
 from traceback import extract_tb
-from typing import Literal, Self, TypeVar
+from typing import Literal, Self
 
 from handlers.context import Context
 from handlers.digest import DigestContext, DigestEntry, Section, SectionRows, first_rows, sections
@@ -19,9 +17,6 @@ from messages.errors import StoreTooSlow
 from store.engines.reading import NeedsWriter
 from store.engines.savepoints import resume_after_failure
 from store.operations import digest_sections, failures
-
-T = TypeVar("T")
-
 
 _MissedEmails = Mapping[str, Mapping[date, date]]
 """Each section's ``DigestContext.missed_emails``, by its key.
@@ -45,7 +40,7 @@ class SectionReader:
         """Return a reader that knows which earlier emails lacked a section."""
         return cls(digest, AlertKey(SECTION_UNAVAILABLE, shown_in).text, await _load_missed_emails(digest))
 
-    async def read(self, section: Section, build: Callable[[DigestContext, Section], Awaitable[T]]) -> T:
+    async def read[T](self, section: Section, build: Callable[[DigestContext, Section], Awaitable[T]]) -> T:
         """Return what ``build`` makes of a section or, if that fails, of a notice in its place."""
         context = self._build_context(section)
         try:

@@ -3,8 +3,6 @@
 Only the codes of a mail server's reply are repeated, because its text may contain an address.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 No revocation can reach an account that the lists lack. Its absence proves nothing either, so a person must check it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime, timedelta

@@ -3,8 +3,6 @@
 These servers have no database access, so they send a message with their current problems.
 """
 
-from __future__ import annotations
-
 from handlers.context import HandlerContext
 from handlers.operations.alert_keys import AlertKey, build_server_exit_key
 from handlers.outcomes import DONE, Done

@@ -1,7 +1,5 @@
 """Find the access that a message about a pharmacy's registry entry would end, without applying it (rules 61, 98)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from typing import NamedTuple
 

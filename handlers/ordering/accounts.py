@@ -5,8 +5,6 @@ her new address, and has her password as a *precondition*. The later decision on
 rejected. If a superseded decision has ``leave_out``, the rest of its message still runs. ``declarations.py`` has all options.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator
 from datetime import date, datetime
 from typing import Final

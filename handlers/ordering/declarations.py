@@ -6,11 +6,9 @@ then, that decision *supersedes* this one, which is not applied. For example, an
 The modules beside this one have the declarations. A test fails for a message type that has none.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from messages.errors import Misconfigured
 from messages.message import Message
@@ -76,20 +74,19 @@ ADDITION: Final = Decision(Subject("", ""), can_supersede=False, can_be_supersed
 
 ListDecisions = Callable[[Any], AsyncIterator[Decision]]
 """Takes a message's context before its handler runs. It only reads, and yields nothing about a record that is missing."""
-_F = TypeVar("_F", bound=ListDecisions)
 
 declared: dict[str, ListDecisions] = {}
 """The function of each message type that decides something. It is complete once ``handlers()`` was called."""
 
 
-def decides(*models: type[Message]) -> Callable[[_F], _F]:
+def decides[F: ListDecisions](*models: type[Message]) -> Callable[[F], F]:
     """Register a function that yields the decisions of these message types.
 
     Raises:
         Misconfigured: a message type has two such functions.
     """
 
-    def register(function: _F) -> _F:
+    def register(function: F) -> F:
         for model in models:
             if declared.setdefault(model.kind, function) is not function:
                 raise Misconfigured(f"{model.kind} declares its decisions twice.")

@@ -1,7 +1,5 @@
 """Email the people who must act after a discard. A series of discards makes one email for each recipient."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from datetime import timedelta
 from typing import Any, Final

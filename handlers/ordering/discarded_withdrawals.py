@@ -3,8 +3,6 @@
 The tasks go into an email, so they name no case number and quote no reason.
 """
 
-from __future__ import annotations
-
 from typing import Final, get_args
 
 from handlers.accounts.delegates import find_links_for_message

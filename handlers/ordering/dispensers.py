@@ -5,8 +5,6 @@ supersedes the registration's decision on B. A replay calls that decision's ``le
 alone. Without ``leave_out``, the whole message would be rejected. ``declarations.py`` has all options.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterable, Iterator
 from datetime import datetime
 from functools import partial

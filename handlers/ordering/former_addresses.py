@@ -7,8 +7,6 @@ replaced in two cases:
 * Any message that runs late follows her only if she moved after it was received (``follow_later_moves``).
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 

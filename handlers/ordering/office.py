@@ -5,8 +5,6 @@ an old message that resolves a ticket does not undo its reopening. ``despite`` n
 so", with which a message still counts as a decision.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from handlers.context import HandlerContext

@@ -9,8 +9,6 @@ A message that a crash or a failover has held back gets its inbox number late. S
 messages that were sent before it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from operator import attrgetter

@@ -4,8 +4,6 @@ A message that runs late, such as a replayed dead letter, does not undo what a l
 merges A with B and C, but A and B were split since. ``leave_out`` then removes B from the message, and only C is merged.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from typing import Final
 

@@ -5,8 +5,6 @@ For example, a request for a delegate link fails, and the supervisor then remove
 superseded decision has ``leave_out``, the rest of its message still runs. ``declarations.py`` has all options.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 
 from handlers.accounts.delegates import find_links_for_message

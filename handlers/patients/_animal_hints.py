@@ -1,7 +1,5 @@
 """Find the animals that may be the same as one that a search found: those with a similar name and owner (rule 85)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from handlers.patients.candidates import Candidates, collect_identities

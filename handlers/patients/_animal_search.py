@@ -3,8 +3,6 @@
 A record may have the first name and birth date of either the owner or the animal, so every combination is tried.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.patients.candidates import Candidates, collect_identities

@@ -4,8 +4,6 @@ For example, a prescriber has viewed the high dose of Jon Smith, whose records a
 no news to her, unless it may also rest on fills that Jon's alert did not count.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from datetime import date
 

@@ -4,8 +4,6 @@ For example, Maria Garcia may also be the Maria Lopez who has her birth date and
 date, or the Maria Garcia in her ZIP code who was born a day later. ``hints.py`` compares them once their records are loaded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 
 from handlers.patients.birth_dates import has_same_name, keys_to_compare

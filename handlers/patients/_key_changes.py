@@ -4,8 +4,6 @@ For example, a pharmacy reports a fill for Jon Smith, revises it to Jhon Smith, 
 from Jon to John by way of Jhon, and from Jhon to John.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import product
 from typing import NamedTuple

@@ -4,8 +4,6 @@ This is stricter than a probable match, because a review of one twin must not co
 Kathrine is a correction, but Brandon for Brendan is one only if both records have the same identity number.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Find a person under another birth date, by the names together with a ZIP code, identity number or phone (rule 85)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final
 

@@ -12,8 +12,6 @@ a ``BlockingKey`` row is one of two kinds::
     some traits     patient key     the patient ID made from that key and the traits
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Set
 from dataclasses import dataclass, field

@@ -5,8 +5,6 @@ error), "similar", "initial", or "other" (different). The empty level means that
 Katherine and Kathrine are a "slip", and Robert and Bob are a "nickname". ``model.py`` gives each level a weight.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache

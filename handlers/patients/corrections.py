@@ -10,8 +10,6 @@ The two keys are not merged, because the former spelling may be somebody else's 
 correction that is reversed leaves no trace. The search for duplicates calls this module for each range of records.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence, Set
 from typing import NamedTuple

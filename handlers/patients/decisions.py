@@ -3,8 +3,6 @@
 No decision loses data. A changed patient is flagged so that their treatments are recounted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Set
 from typing import Any, Final
 

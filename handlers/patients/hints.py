@@ -4,8 +4,6 @@ These hints come from comparing the patients' records, not from what the user ty
 only her, and a hint adds Maria Lopez, who has the same birth date and driver's license.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from typing import NamedTuple

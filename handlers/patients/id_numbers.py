@@ -4,8 +4,6 @@ Fillers cannot be listed, so a number is judged by who has it. The search for du
 number, as blocking keys without a birth date. Those are never used to find pairs.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple

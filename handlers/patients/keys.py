@@ -8,8 +8,6 @@ Middle names, identity numbers and the names of animals are not part of the key,
 patients may share a key. The ID of each is then the key followed by a suffix of eight digits, which is called its part.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 from collections.abc import Iterable

@@ -12,8 +12,6 @@ was then merged with Jon Smith, whose key is J::
     J      J               J
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Describe a patient whom a search found."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 from typing import Final

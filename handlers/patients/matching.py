@@ -5,8 +5,6 @@ so animals get simple points instead. For example, an equal last name (12), a di
 birth date (15) give 21 points, which is enough to be listed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from functools import cached_property
 from typing import Final

@@ -8,8 +8,6 @@ For example, the system merged Jon Smith and then Jonh Smith into John Smith, on
 pharmacy revises that number out of Jonh's records, he becomes a patient of his own again, and Jon stays merged.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
 from datetime import datetime

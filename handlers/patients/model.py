@@ -29,8 +29,6 @@ The model never merges patients. Records under different keys remain two patient
 report, and lets clinical alerts add up the two patients' fills (``alert_groups.py``). ``docs/evaluation.md`` has the error rates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from dataclasses import dataclass, field
 from functools import cache

@@ -4,8 +4,6 @@ A separation gives each ZIP code its own patient, including ZIP codes that appea
 fills look like a third John Smith's. An administrator then gets a possible match with each namesake whom they fit.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from itertools import permutations, product
 

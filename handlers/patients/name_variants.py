@@ -1,7 +1,5 @@
 """Turn what a record, the search index or a user says about a person into a name variant for the matching model."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

@@ -1,7 +1,5 @@
 """Read the names of persons, so that the ways of writing one name compare as equal."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from functools import lru_cache

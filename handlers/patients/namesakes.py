@@ -7,8 +7,6 @@ For example, the record of John Paul Smith Jr. gives ``Traits(middle=("paul",), 
 from the traits which records belong to one person.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from functools import lru_cache

@@ -1,7 +1,5 @@
 """Normalize a patient's name, birth date, gender and ZIP code into an ``Identity``, which is an entry in the search index."""
 
-from __future__ import annotations
-
 from handlers.patients.keys import Person, is_animal, patient_key, short_zip
 from handlers.patients.names import repair_encoding
 from store.contract import Row

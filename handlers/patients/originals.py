@@ -5,8 +5,6 @@ either JSON or a run of ASAP segments, such as ``PAT*â€¦*DOE*JANE~DSP*00*12345*â
 numbered fields, so ``PAT12`` is field 12 of the patient segment. Callers use these ASAP field IDs for both formats.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable, Mapping, Sequence

@@ -1,7 +1,5 @@
 """Group the patients of a submission by the sound of their names, so that a search finds them immediately (rule 90)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from functools import lru_cache
 from operator import attrgetter

@@ -1,7 +1,5 @@
 """Let users post and withdraw patient alerts, which report suspected misuse or diversion (rule 28)."""
 
-from __future__ import annotations
-
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
 from handlers.patients.lookup import resolve_patient

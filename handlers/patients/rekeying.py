@@ -5,8 +5,6 @@ key is merged with the new one, so its reviews, alerts, merges and released repo
 people for animals, and some animals for their owners. Such a record moves alone, because the others under its key may be right.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -5,8 +5,6 @@ remembers the birth date of each key that it meets. No index leads from a key to
 it, and only the search for a merged key without fills would use it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime

@@ -3,8 +3,6 @@
 Code that returns patient data calls ``record_view``. ``handlers.history.auditing.audit_omissions`` states the exemptions.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable
 from datetime import datetime

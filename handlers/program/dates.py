@@ -1,17 +1,12 @@
 """Compute business days and help desk hours, and format dates, durations and counts for people (rules 40, 72)."""
 
-from __future__ import annotations
-
 from calendar import SATURDAY
 from collections.abc import Iterable
 from datetime import date, datetime, timedelta
 from math import ceil
-from typing import TypeVar
 
 from handlers.program.policy import Policy
 from messages.values.date_display import format_date, format_datetime
-
-K = TypeVar("K")
 
 
 def is_business_day(day: date, policy: Policy) -> bool:
@@ -115,7 +110,7 @@ def format_count(number: int, singular: str, plural: str = "") -> str:
     return f"{number:,} {plural_noun}"
 
 
-def earliest_days(days: Iterable[tuple[K, str]]) -> dict[K, str]:
+def earliest_days[K](days: Iterable[tuple[K, str]]) -> dict[K, str]:
     """Return the earliest ISO 8601 date for each key."""
     earliest_by_key: dict[K, str] = {}
     for key, day in days:

@@ -1,7 +1,5 @@
 """Decide how many accounts one license list may change without an operator's confirmation (rule 21)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 HELD_ACCOUNTS_MIN: Final = 10

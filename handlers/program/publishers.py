@@ -10,8 +10,6 @@ message can still arrive through an older permission or a replay, and is then re
 only submit dispensing data.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection, Iterable, Iterator, Mapping
 from fnmatch import fnmatchcase

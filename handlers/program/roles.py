@@ -4,8 +4,6 @@ The file has two tables. ``profile`` defines sets of values, and ``role`` maps e
 similar roles share one. A site can override values and add roles in a file of its own.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import tomllib

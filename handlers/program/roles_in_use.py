@@ -1,7 +1,5 @@
 """Compare the roles file with the roles that the database needs. Closed accounts and decided registrations need none."""
 
-from __future__ import annotations
-
 from handlers.program.roles import MissingRole, Roles
 from store.contract import Transaction
 

@@ -4,8 +4,6 @@ The rows are kept apart from the functions so that `pmp health` can find late jo
 model. Monitoring systems run that command every minute.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import date, datetime, time, timedelta, tzinfo

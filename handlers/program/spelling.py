@@ -1,7 +1,5 @@
 """Suggest the right name for a misspelled one in the settings or the roles file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from difflib import get_close_matches
 

@@ -6,8 +6,6 @@ Until then, the Dashboard itself examines the few accounts that the change conce
 A row's ``reference`` is the account to verify, and its ``by`` is the same person's other account, if the ban is on that one.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

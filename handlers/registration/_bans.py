@@ -5,8 +5,6 @@ A sanction is *certain* if it names the account or its exact number. License num
 has the same digits (its *serial*) is an uncertain ban. For example, a revocation of 012345 may concern the holder of MD012345.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ For example, a resident becomes a prescriber. Her request has a whole registrati
 replaces her current one, except for what identifies her, and for anything that has changed while the request was pending.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any
 

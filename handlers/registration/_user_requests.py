@@ -3,8 +3,6 @@
 Such a change request needs an administrator's approval, and goes through the same checks as a new registration.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from handlers.accounts.change_requests import describe_request, store_pending_request

@@ -4,8 +4,6 @@ An account has the same ID as the registration that it began as. That registrati
 record of the user's name and numbers, and all lookups by number read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final

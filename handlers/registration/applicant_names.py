@@ -1,7 +1,5 @@
 """Decide whether two registration forms give the same name (rule 6)."""
 
-from __future__ import annotations
-
 from string import ascii_lowercase
 
 from handlers.patients.names import SUFFIXES, all_words, letters_of, name_words, parse_generation, surname

@@ -8,8 +8,6 @@ Each handler begins with ``load_for_step``, which refuses a decision that is not
 ``save_registration`` stores a pending registration with its next state. ``close_registration`` ends it, and writes nothing else.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Literal

@@ -6,8 +6,6 @@ A request's ``what`` is its type, and ``value`` is the requested value. A user r
 With ``numbers_confirmed``, the approver vouches for an NPI or DEA number that someone else's closed account once had.
 """
 
-from __future__ import annotations
-
 from typing import Literal
 
 from handlers.accounts.address_changes import (

@@ -3,8 +3,6 @@
 A request for a new role has the requirements of a new registration, and expires like one if it stays incomplete.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import date, datetime

@@ -7,8 +7,6 @@ and no later upload changes it. A document refers to its file by that hash, so i
 The parts are encrypted with the report keys, because those stay when a sealing key is retired.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 from collections.abc import Mapping
@@ -106,7 +104,7 @@ def open_part(part: StoredPart, keys: Mapping[str, bytes]) -> bytes:
     nonce, box = part.content[:_NONCE_BYTES], part.content[_NONCE_BYTES:]
     try:
         return AESGCM(keys[part.key_id]).decrypt(nonce, box, _describe_place(part))
-    except (KeyError, InvalidTag, ValueError):  # The last means that the content is too short to have a nonce.
+    except KeyError, InvalidTag, ValueError:  # The last means that the content is too short to have a nonce.
         raise Misconfigured(f"A stored document cannot be decrypted with the key {part.key_id}.") from None
 
 

@@ -3,8 +3,6 @@
 The warnings block nothing, and the applicant never sees them.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Container
 from typing import Final
 

@@ -3,8 +3,6 @@
 A new role may come with a new agency. A move that only the rosters show is found by ``agencies.has_moved_since``.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.context import HandlerContext

@@ -7,8 +7,6 @@ The checks are here instead of in the model, because stored forms and queued mes
 readable.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections.abc import AsyncIterator, Callable, Iterator, Mapping
 from contextlib import suppress

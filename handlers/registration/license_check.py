@@ -1,7 +1,5 @@
 """Compare an applicant with the state's license list, and warn the administrator of differences (rule 6)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Iterator, Sequence
 from typing import Final
 

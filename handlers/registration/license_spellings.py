@@ -1,7 +1,5 @@
 """Compare license numbers as people type them. A board's ``PCT.0012345`` may be on a form as ``012345`` or ``12345``."""
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

@@ -4,8 +4,6 @@ An approved delegate's request expires by itself. The request of an applicant, o
 role, ends with that application instead, whose reminders also tell the applicant when a supervisor cannot respond.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from typing import Final

@@ -4,8 +4,6 @@ A registration's ``verified_name`` is None until the address is verified, so tha
 emailed to a stranger.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Sequence
 from datetime import timedelta
 

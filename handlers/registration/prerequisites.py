@@ -5,8 +5,6 @@ access. A new administrator needs the authorization of the program manager. Savi
 from these facts.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from handlers.context import HandlerContext

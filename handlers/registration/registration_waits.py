@@ -1,7 +1,5 @@
 """Describe an incomplete registration as a wait, with its reminder and its expiration (rule 12)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

@@ -1,7 +1,5 @@
 """Check the reminders about registrations, link requests and role changes just before they are sent (rules 5, 12)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from pydantic import JsonValue

@@ -1,7 +1,5 @@
 """Describe an incomplete request for a new role as a wait, with its reminder and its expiration (rules 12, 125)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 

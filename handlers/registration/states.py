@@ -5,8 +5,6 @@ the state is then computed from all facts: it names the first requirement that i
 agency lists can therefore arrive in any order. ``STEP_VERDICTS`` says which steps are possible in which state.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta

@@ -4,8 +4,6 @@ A delegate may still be an applicant, whose registration is waiting for a superv
 before they change them, because a refused or ended link can no longer be found.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from handlers.accounts.delegates import decide_link, end_link, find_links_for_message

@@ -5,8 +5,6 @@ approved, and names the first unmet requirement. A step is something that happen
 A table gives a verdict for each step and state: ``possible``, or the code of a refusal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import date

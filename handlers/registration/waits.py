@@ -8,8 +8,6 @@ A wait expires only after an email has given a date, and never before the latest
 setting, nor a downtime, nor an upgrade ends one without notice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta

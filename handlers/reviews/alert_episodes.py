@@ -4,8 +4,6 @@ An episode continues across short gaps. It has one stage, and one more each time
 Each prescriber whose fill counts during a stage gets one alert for that stage.
 """
 
-from __future__ import annotations
-
 from bisect import bisect_left, bisect_right
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -169,7 +167,7 @@ def _build_episode(runs: Sequence[_Run], uses: Iterable[_Use]) -> _Episode | Non
 
 def _periods_from(first_days: Sequence[date], last_on: date) -> list[_Period]:
     last_days = [day - DAY for day in first_days[1:]] + [last_on]
-    return list(map(_Period, first_days, last_days))
+    return list(map(_Period, first_days, last_days, strict=False))
 
 
 def _split_uses(uses: Iterable[_Use], periods: Sequence[_Period]) -> list[list[_Use]]:

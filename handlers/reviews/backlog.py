@@ -4,13 +4,10 @@ In a large database, each record changes different pages of the projection's tab
 fewer pages are written.
 """
 
-from __future__ import annotations
-
 import marshal
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 from operator import itemgetter
-from typing import TypeVar
 
 from handlers.patients.names import encode_name_sounds
 from handlers.patients.normalization import read_identity
@@ -23,7 +20,6 @@ from store.reviews.projection_progress import Page
 from store.reviews.reviews import Review
 from store.reviews.treatments import PatientRecord, RecordKey
 
-T = TypeVar("T")
 _SLICE_MIN = 500  # The rows in one transaction. On SQLite, patient reports wait for it.
 _SLICE_MAX = 1250  # This holds the write lock for about 50 ms.
 _VARIANTS_MAX = 2500  # A name variant takes less than half the time of a record.
@@ -113,7 +109,7 @@ class Backlog:
             yield {key: self._changed[key] for key in keys[start : start + _SLICE_MIN]}
 
 
-def _sort_into_slices(items: list[tuple[str, T]], size_max: int, *, size_min: int = _SLICE_MIN) -> Iterator[list[T]]:
+def _sort_into_slices[T](items: list[tuple[str, T]], size_max: int, *, size_min: int = _SLICE_MIN) -> Iterator[list[T]]:
     """Sort pairs of a key and a value in place, and yield the values in slices."""
     items.sort(key=itemgetter(0))
     size = min(max(len(items) // _SLICES, size_min), size_max)

@@ -8,8 +8,6 @@ Three kinds of changes queue patients, in this order:
 3. Drugs have changed, which affects the patients who got them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from functools import partial
 

@@ -4,8 +4,6 @@ For example, a pharmacy was marked as a treatment program by mistake, so its met
 taken back, prescribers must learn who is over a threshold now, but an email about last month's episode would help nobody.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import replace
 from operator import attrgetter

@@ -7,8 +7,6 @@ for March 21–25 give three levels: 30 for March 1–20, 90 for March 21–25, 
 Each emailed alert is off until a site switches it on. Alerts are informational and accuse nobody.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ For example, a pharmacy sends prescription 4410 under its DEA number, and again 
 stored, so that the fill remains if the pharmacy voids one of them. Reports, alerts and statistics use the newest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from store.fill_rows import RecordKey, normalize_prescription_number

@@ -5,8 +5,6 @@ of reviewing asks ``find_other_keys``, and stores a row for each key of the answ
 other key, such as another spelling's, the review can only excuse a missed one (``excuses.py``).
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence, Set
 from operator import attrgetter
 from typing import Final, Literal

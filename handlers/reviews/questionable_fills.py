@@ -5,8 +5,6 @@ was taken for a duplicate report but may be a second fill. A patient report says
 prescriber who opens no report gets an alert that gives the reason.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 from operator import attrgetter

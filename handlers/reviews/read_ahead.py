@@ -7,8 +7,6 @@ patients' imported records are read with them.
 Nothing is skipped: the projection later passes all of these records in order, and finds them stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 

@@ -21,8 +21,6 @@ same product and quantity then counts as follows:
 The projection runs this code for every fill when alerts are on, so keys are unpacked instead of converted to ``FillKey``.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace

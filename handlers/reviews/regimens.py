@@ -8,8 +8,6 @@ Lasting use after only short courses is new, and not a return: five days after s
 Use is measured in the calendar days that it covers, so overlapping fills add nothing, and a late refill does not restart it.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from datetime import date

@@ -4,8 +4,6 @@ No history of settings is kept, so today's rule is applied to all records. What 
 the go-live date, this restarts no interval.
 """
 
-from __future__ import annotations
-
 from datetime import date
 
 from handlers.program.policy import Policy

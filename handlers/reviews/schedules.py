@@ -4,8 +4,6 @@ The duty is the prescriber's obligation to check the patient's prescription hist
 its strictest schedule counts.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 
 from handlers.drugs.derived_fields import complete_drug, is_narcotic

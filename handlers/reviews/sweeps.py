@@ -7,8 +7,6 @@ the review is overdue. An email counts all her reviews, and names no patient.
 Both jobs have ``catches_up``, which tells the scheduler that one run also covers any days that were missed since the last one.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping
 
 from handlers.context import Context

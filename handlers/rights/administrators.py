@@ -5,8 +5,6 @@ in the settings. The state of an account overrides the settings: a named person 
 no access.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Literal
 

@@ -6,8 +6,6 @@ which selects a check below. ``rights.never_own`` names a subject, such as ``acc
 themselves. ``rights.is_query`` marks a request for patient data, whose refusals are recorded.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Final

@@ -1,7 +1,5 @@
 """Open the misconduct cases that the system itself reports, and decide who hears of a case (rules 20, 24, 25)."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 
 from handlers.context import Context

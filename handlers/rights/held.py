@@ -1,7 +1,5 @@
 """Check the permissions of a failed message, because its failure may have come before those checks (rule 61)."""
 
-from __future__ import annotations
-
 from handlers.context import AnyContext, Context
 from handlers.outcomes import Defer, Refuse
 from handlers.rights.check import check_person
@@ -32,6 +30,6 @@ async def is_authorized(context: AnyContext) -> bool:
     try:
         context.programme.publishers.check_person(context.envelope.sender, context.message)
         await check_person(context)
-    except (NotAuthorised, Refuse, Defer):  # A person whose account is not known yet has no permission today.
+    except NotAuthorised, Refuse, Defer:  # A person whose account is not known yet has no permission today.
         return False
     return await may_send(context, context.envelope)

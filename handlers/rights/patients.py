@@ -5,8 +5,6 @@ A role's ``queries`` says whether it may look up patients: ``yes``, only ``for_s
 examiner, and ``cards`` may only verify medical marijuana cards.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.context import AnyContext, Context

@@ -1,7 +1,5 @@
 """Record refused queries for patient data, and open a misconduct case if they are repeated (rules 24, 116)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from typing import Any

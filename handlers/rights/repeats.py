@@ -4,8 +4,6 @@ A duplicate normally gets the stored first reply again, because that only says w
 lost access since, so these replies need a new permission check.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import replace
 

@@ -4,8 +4,6 @@ The projection counts every prescriber number, because it does not know the role
 statistics all apply this one condition when they read it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable
 from typing import Final
 

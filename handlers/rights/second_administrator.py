@@ -8,8 +8,6 @@ they are.
 The operator vouches for the administrators who are named in the settings.
 """
 
-from __future__ import annotations
-
 from handlers.context import Context
 from handlers.rights.administrators import is_address_listed
 from handlers.rights.subjects import find_own_account_ids

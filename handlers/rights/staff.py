@@ -3,8 +3,6 @@
 They are identified by an email address, which the settings may name. The state of their account overrides the settings.
 """
 
-from __future__ import annotations
-
 from handlers.context import Context
 from handlers.outcomes import Refuse
 from handlers.rights.administrators import classify_address, is_address_allowed, is_address_listed, is_administrator

@@ -1,7 +1,5 @@
 """Make sure that nobody decides on their own account, registration, misconduct case or patient request (rules 6, 20, 97)."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from types import MappingProxyType
 from typing import Final

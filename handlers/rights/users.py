@@ -14,8 +14,6 @@ An approved registration becomes an account with the same ID. So the last two ke
 under its registration ID.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Final

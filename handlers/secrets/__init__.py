@@ -22,8 +22,6 @@ Read this module first, and then the others in any order:
   have failed to process them, so that scheduled jobs blame nobody for our delay.
 """
 
-from __future__ import annotations
-
 import base64
 import secrets
 from collections.abc import Mapping
@@ -145,7 +143,7 @@ class Vault:
             raise SealBroken("is sealed to a key that the workers do not have")
         try:
             return SealedBox(key).decrypt(box)
-        except (CryptoError, ValueError):
+        except CryptoError, ValueError:
             raise SealBroken("cannot be opened: the sealed box is damaged") from None
 
     def hash(self, password: str) -> str:
@@ -158,7 +156,7 @@ class Vault:
         try:
             with self._hash_slots:
                 return self._hasher.verify(hashed, password)
-        except (VerificationError, InvalidHashError):
+        except VerificationError, InvalidHashError:
             return False
 
     def is_password_of(self, hashed: str | None, password: str) -> bool:

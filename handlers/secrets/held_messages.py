@@ -5,8 +5,6 @@ each of those is stored with an *owner key*: a hash of its contact or, without o
 registrations. They load them once per run, because each body is decrypted and decoded.
 """
 
-from __future__ import annotations
-
 import hashlib
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Iterable, Mapping, Sequence

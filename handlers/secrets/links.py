@@ -4,8 +4,6 @@ The email contains the secret itself. Until the email is written, the outbox kee
 The portal sends the secret back encrypted, like a password.
 """
 
-from __future__ import annotations
-
 import hashlib
 import hmac
 import secrets

@@ -1,7 +1,5 @@
 """The codes of authenticator apps (TOTP, RFC 6238), and recovery codes (rule 122). Portals can use this module, too."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import hmac

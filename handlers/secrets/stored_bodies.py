@@ -3,8 +3,6 @@
 Such a body may contain anything, including a password in clear text or a patient's name.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from functools import lru_cache

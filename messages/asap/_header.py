@@ -1,7 +1,5 @@
 """Read and check the transaction header (TH) of an ASAP file."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, timedelta
 

@@ -4,8 +4,6 @@ Each method is for a segment that has matched its pattern, so every field is val
 means that the full checks must decide. The comments name the check that each condition stands in for.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from typing import Final

@@ -4,8 +4,6 @@ A block is one pharmacy's section of the file, from its PHA segment to its TP tr
 record for the patient "REPORT ZERO".
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Values that might identify a patient are described ("8 digits") instead of shown.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 

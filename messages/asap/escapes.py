@@ -5,8 +5,6 @@ placeholder, so that all other code can simply split on delimiters. A placeholde
 contain (check F01) and which the pattern of a valid segment never matches.
 """
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ Values that might identify a patient are described ("8 digits") instead of shown
 each check, such as R24.pairs, and ``fields.csv`` each field, such as PAT01.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date

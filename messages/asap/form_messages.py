@@ -3,8 +3,6 @@
 The keys, such as R09, are the IDs of the checks in ``checks.csv``.
 """
 
-from __future__ import annotations
-
 from typing import Final, Protocol
 
 from messages.asap.severities import CHECKS

@@ -4,8 +4,6 @@ The first segment, TH, defines both delimiters. In ``TH*4.2*1*01**20260131*1200*
 field separator, and the value of the ninth field (TH09) is the segment terminator.
 """
 
-from __future__ import annotations
-
 import codecs
 from collections.abc import Iterator
 from dataclasses import dataclass

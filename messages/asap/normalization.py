@@ -5,8 +5,6 @@ stored originals all go through this. Only unambiguous variants are changed. Any
 reject.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Mapping, Sequence
 from functools import cache, lru_cache

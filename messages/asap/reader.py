@@ -1,7 +1,5 @@
 """Read a pharmacy's ASAP file in two passes: check its structure, and then read its records in chunks (rules 45, 46)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from itertools import islice
 

@@ -5,8 +5,6 @@ valid. The others take the slow path, where they are normalized and go through e
 errors: it gives its findings (failed checks) to the ``ErrorCollector``, which returns them as ``Fault`` objects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import partial
 from typing import Final, NamedTuple

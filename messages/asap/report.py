@@ -3,8 +3,6 @@
 Senders parse the report's JSON form, so it must stay stable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from types import MappingProxyType

@@ -3,8 +3,6 @@
 A check whose ID begins with F applies to a whole file, and one that begins with R to a single record.
 """
 
-from __future__ import annotations
-
 import csv
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 This is the first of two passes over a file. ``checks.csv`` has the message and the default severity of each check.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Mapping
 from types import MappingProxyType

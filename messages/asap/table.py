@@ -3,8 +3,6 @@
 IDs such as R08 refer to ``checks.csv``.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Mapping

@@ -1,21 +1,18 @@
 """Define what is read from an ASAP file: its header, pharmacies, records and zero reports. Most values remain strings."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta, tzinfo
 from decimal import Decimal
 from hashlib import blake2b
-from typing import Literal, NamedTuple, TypeVar
+from typing import Literal, NamedTuple
 
 from messages.asap.validation_errors import Fault, pharmacy_label
 from messages.values.identifiers import FIRST_YEAR, is_digits
 
 # A record reports a new dispensation, corrects an earlier one, or withdraws it.
 Status = Literal["new", "revise", "void"]
-V = TypeVar("V")
 
 _TIME = re.compile(r"(?:[01][0-9]|2[0-3])[0-5][0-9](?:[0-5][0-9])?")
 MEMO_MAX = 20_000  # more distinct birth dates than living people have, about 2 MB
@@ -148,7 +145,7 @@ class Record(NamedTuple):
     faults: tuple[Fault, ...]
 
 
-class Memo(dict[str, V]):
+class Memo[V](dict[str, V]):
     """A dictionary that caches the results of a pure function while one file is read. It is cleared when it is full.
 
     The function must not refer to the cache's owner. That reference cycle would keep the file in memory until the next

@@ -1,7 +1,5 @@
 """Open a plain file, a ZIP archive or a gzip file as byte streams. The format is detected from the content, not the name."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import posixpath

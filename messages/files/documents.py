@@ -1,7 +1,5 @@
 """Read JSON and TOML in any encoding that editors use. Errors say where the problem is, but never quote a value."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from contextlib import suppress

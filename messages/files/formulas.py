@@ -1,7 +1,5 @@
 """Escape text so that a spreadsheet does not run it as a formula (CSV injection), in a way that an import can undo."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Decompress gzip up to a limit."""
 
-from __future__ import annotations
-
 import gzip
 import io
 import zlib
@@ -25,7 +23,7 @@ def gunzip(packed: bytes, bytes_max: int) -> bytes:
         with gzip.GzipFile(fileobj=io.BytesIO(packed)) as file:
             while block := file.read1(min(bytes_max + 1 - content.tell(), _STEP_BYTES)):
                 content.write(block)
-    except (gzip.BadGzipFile, EOFError, zlib.error):
+    except gzip.BadGzipFile, EOFError, zlib.error:
         raise build_gzip_error() from None
     return content.getvalue()
 

@@ -1,7 +1,5 @@
 """Compress a pharmacy's file for sending. The CLI and the SFTP server share this, so both derive the same message ID."""
 
-from __future__ import annotations
-
 import gzip
 from typing import Final
 

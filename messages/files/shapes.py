@@ -8,8 +8,6 @@ cells. But if all other rows have five cells, a row with three followed by anoth
 break.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise

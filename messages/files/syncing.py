@@ -1,7 +1,5 @@
 """Make files and their names survive a power failure."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Find the tables in a file: delimited text in any common encoding or an Excel workbook, possibly in a ZIP or gzip archive."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress

@@ -4,8 +4,6 @@ The reader skips title rows above the header (including Excel's ``sep=;``), empt
 lines and footers that database clients print, and unknown columns.
 """
 
-from __future__ import annotations
-
 import csv
 import re
 from collections.abc import Iterable, Iterator, Sequence

@@ -1,7 +1,5 @@
 """Decode text files. chardet tells UTF-8, UTF-16 and Windows-1252 apart, and ftfy repairs words in a file that mixes them."""
 
-from __future__ import annotations
-
 import io
 import re
 from collections.abc import Generator, Iterator

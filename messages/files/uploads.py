@@ -1,7 +1,5 @@
 """Decide from its name whether an upload is complete, and derive its message ID. Watched folders and SFTP share these rules."""
 
-from __future__ import annotations
-
 import hashlib
 import os
 from typing import Final

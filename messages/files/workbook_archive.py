@@ -4,8 +4,6 @@ openpyxl streams rows and shared texts, but holds one whole row and everything e
 gigabytes there. It also skips a row silently if its number is out of order.
 """
 
-from __future__ import annotations
-
 import zipfile
 from typing import IO, Any, Final, NoReturn
 from xml.parsers.expat import ExpatError, ParserCreate

@@ -3,8 +3,6 @@
 A date becomes ``2026-01-31``. A number gets the leading zeros that its format shows, and no others.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, time
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Read each sheet of an Excel workbook (.xlsx) as tab-separated lines. A line's number equals its row's number."""
 
-from __future__ import annotations
-
 import warnings
 import zipfile
 from collections.abc import Generator, Iterator, Sequence
@@ -131,7 +129,7 @@ def _read_lines(sheet: Any) -> Generator[str]:
 def _translate_errors() -> Iterator[None]:
     try:
         yield
-    except (Malformed, MemoryError):
+    except Malformed, MemoryError:
         raise
     except Exception:  # noqa: BLE001 - ZIP, XML and values each fail in many ways, and the errors may quote a cell
         raise Malformed("The workbook is corrupted or incomplete. Open it in Excel and save it again.") from None

@@ -1,7 +1,5 @@
 """Name the columns of a table of fills, and relate them to the fields of ASAP."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final

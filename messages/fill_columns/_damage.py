@@ -4,8 +4,6 @@ Formatting can be undone: ``1234567.0`` is 1234567. Rounding (``1.23457E+11``) a
 ``6103``) cannot, so they reject the row.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from operator import itemgetter

@@ -1,7 +1,5 @@
 """Convert a record of an ASAP file to a row, so that a rejected record can be corrected in a spreadsheet."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Convert a row of a table of fills to ASAP segments."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Iterator, Sequence
 from datetime import date
@@ -165,7 +163,7 @@ def _parse_ingredients(cell: str) -> list[dict[str, str | None]]:
     """Parse the JSON list. Numbers stay texts, so that no digit is lost."""
     try:
         ingredients = json.loads(cell, parse_int=str, parse_float=str)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise WrongCell(INGREDIENTS, _INGREDIENTS_ADVICE) from None
     if not isinstance(ingredients, list) or not all(map(_is_ingredient, ingredients)):
         raise WrongCell(INGREDIENTS, _INGREDIENTS_ADVICE)

@@ -1,7 +1,5 @@
 """The rows of the lists ``account``, ``accounts`` and ``changes``."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """The rows of the lists ``dispensers``, ``uncorrected_files`` and ``senders``."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from messages.history_report import Shown

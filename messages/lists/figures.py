@@ -1,7 +1,5 @@
 """The row of the list ``figures``, which has the program's quarterly statistics."""
 
-from __future__ import annotations
-
 from messages.history_report import Shown
 from messages.message import Timestamp
 

@@ -1,7 +1,5 @@
 """The rows of the administrators' lists of possible patient matches and of marijuana cards. They identify no patient."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from messages.history_report import Shown

@@ -1,7 +1,5 @@
 """The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from messages.history_report import Shown

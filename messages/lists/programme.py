@@ -1,7 +1,5 @@
 """The row of the list ``programme``: what a portal must know before anybody has signed in."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from messages.history_report import Shown

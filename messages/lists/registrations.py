@@ -1,7 +1,5 @@
 """Parts of the rows of the lists ``registration`` and ``registrations``."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 from messages.history_report import Shown

@@ -1,7 +1,5 @@
 """The rows of the list ``terms``."""
 
-from __future__ import annotations
-
 from messages.history_report import Shown
 from messages.message import Day, Timestamp
 

@@ -1,7 +1,5 @@
 """The rows of the list ``today``, which has the administrators' pending tasks."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from messages.history_report import Shown

@@ -1,7 +1,5 @@
 """Provide a valid sample body for each message type, for the documentation, the tests and the API guide."""
 
-from __future__ import annotations
-
 import json
 import re
 from importlib import resources

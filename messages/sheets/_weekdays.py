@@ -1,7 +1,5 @@
 """Parse the weekdays on which a dispenser is closed, as people write them."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

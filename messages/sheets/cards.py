@@ -1,13 +1,11 @@
 """Read the state registry's list of medical marijuana cards from a CSV file or a workbook (rule 101)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass
 from datetime import UTC, date, timedelta, tzinfo
 from io import BytesIO
 from itertools import product
-from typing import Final, TypeVar
+from typing import Final
 
 from pydantic import TypeAdapter, ValidationError
 
@@ -19,8 +17,6 @@ from messages.files.tables import Layout, Row, build_cell_error, combine_errors
 from messages.sheets.cells import DateParser, parse_identifier
 from messages.values.identifiers import FIRST_YEAR
 from messages.values.typed import normalize_identifier
-
-T = TypeVar("T")
 
 _CARDS_MAX: Final = 500_000
 """Ten times Connecticut's registry. All are held in memory, because a file with an error loads nothing."""
@@ -96,7 +92,7 @@ def _parse_card(row: Row, layout: Layout, calendar: DateParser) -> Card:
             line=row.line, column="columns", text="the row is truncated, or has more or fewer columns than the header"
         )
 
-    def read_cell(index: int, read: Callable[[str], T]) -> T:
+    def read_cell[T](index: int, read: Callable[[str], T]) -> T:
         try:
             return read(row.cells[index])
         except ValueError as error:

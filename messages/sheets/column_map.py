@@ -1,7 +1,5 @@
 """Read a column map: the TOML file that says how another vendor's export names columns and writes dates and values."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """Explain why an import accepted a row without one of its cells (rule 130)."""
 
-from __future__ import annotations
-
 from messages.codec import fault_of
 from messages.errors import FieldFault
 from messages.import_ import LenientRow

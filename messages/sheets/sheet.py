@@ -3,8 +3,6 @@
 A nested model becomes dotted columns, such as ``patient.zip``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime

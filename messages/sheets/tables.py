@@ -3,8 +3,6 @@
 Each ``Sheet`` names the message that carries its rows, and the parsers of the columns that need special handling.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from contextlib import suppress

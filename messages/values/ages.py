@@ -1,7 +1,5 @@
 """Compute a person's age."""
 
-from __future__ import annotations
-
 from datetime import date
 
 

@@ -1,7 +1,5 @@
 """Define the gaps that do not end a clinical alert (rule 29). Emails and the report page bridge the same ones."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Final
 

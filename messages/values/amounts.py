@@ -1,7 +1,5 @@
 """Read amounts as databases and spreadsheets write them: ``1,200``, ``2,5`` and ``60.0000000000``."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable, Iterable
 from decimal import Decimal

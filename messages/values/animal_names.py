@@ -5,8 +5,6 @@ means "nothing" or "a person". When in doubt, treat a word as filler: a prescrib
 owner's history, but cannot notice a person's fill that is missing.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from collections.abc import Iterable

@@ -3,8 +3,6 @@
 Every page, email, error and command uses these functions. Logs, JSON and CSV files use ISO 8601 instead.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import UTC, date, datetime, time, tzinfo
 from itertools import product

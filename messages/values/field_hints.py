@@ -1,7 +1,5 @@
 """Tell a sender who has guessed wrong which fields an object has."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from difflib import get_close_matches
 from typing import Final, get_args

@@ -1,7 +1,5 @@
 """Give a string field a pattern for validation and schemas, and an example for error messages."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Recognize a name that was saved in an encoding that we do not read, such as a code page of the Mac or DOS."""
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from typing import Final

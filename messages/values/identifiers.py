@@ -4,8 +4,6 @@ A DEA number identifies a prescriber or pharmacy that may handle controlled subs
 Identifier) identifies a health care provider, an NCPDP number a pharmacy, and an NDC (National Drug Code) a drug package.
 """
 
-from __future__ import annotations
-
 import re
 
 DEA_LENGTH = 9

@@ -4,8 +4,6 @@ The name travels in the AMQP property ``app_id``, as in ``pmp-cli uid:1000 olga`
 and the body of its message is the same as a portal's.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final, NamedTuple
 

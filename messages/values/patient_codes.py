@@ -1,7 +1,5 @@
 """Translate other systems' words for a patient's species and sex into the codes of ASAP, the pharmacies' file format."""
 
-from __future__ import annotations
-
 import re
 from functools import lru_cache
 from typing import Final

@@ -3,8 +3,6 @@
 When in doubt, treat a word as a name: Na, Nan, Null, Nil and Blank are all real names.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

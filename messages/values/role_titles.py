@@ -1,7 +1,5 @@
 """Provide display titles for the roles whose names make sense only under a group heading. Messages and settings use the names."""
 
-from __future__ import annotations
-
 from typing import Final
 
 _TITLES: Final = {

@@ -1,7 +1,5 @@
 """Describe rejected and unusual patient searches for administrators, in the portal and in their daily email."""
 
-from __future__ import annotations
-
 from typing import Final
 
 REFUSAL_DESCRIPTIONS: Final = {

@@ -1,7 +1,5 @@
 """Format values for use in sentences, consistently across error messages, reports, pages and emails."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 

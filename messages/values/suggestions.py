@@ -1,7 +1,5 @@
 """Find the names that somebody may have meant by an unknown one."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Collection
 from difflib import SequenceMatcher, get_close_matches

@@ -1,9 +1,7 @@
 """Decide whose turn it is on a help desk ticket. The dashboard, the daily email and the ticket pages all use this rule."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 
 class _HasAct(Protocol):
@@ -11,15 +9,12 @@ class _HasAct(Protocol):
     def act(self) -> str: ...
 
 
-_Step = TypeVar("_Step", bound=_HasAct)
-
-
-def select_unanswered(steps: Iterable[_Step]) -> list[_Step]:
+def select_unanswered[Step: _HasAct](steps: Iterable[Step]) -> list[Step]:
     """Return the steps in a ticket's history that await a response, oldest first. If there are any, it is the staff's turn.
 
     Only writing to the requester ends their turn. Assigning, escalating or recategorizing the ticket does not.
     """
-    unanswered: list[_Step] = []
+    unanswered: list[Step] = []
     for step in steps:
         if step.act in ("opened", "reopened", "reply_received"):
             unanswered.append(step)

@@ -4,8 +4,6 @@ The ``read_…`` functions return the canonical form or raise ``ValueError``. Th
 shows an example, and never repeats the value. The other functions only normalize, and return unreadable input unchanged.
 """
 
-from __future__ import annotations
-
 import re
 import unicodedata
 from calendar import month_name

@@ -1,7 +1,5 @@
 """The theme that pages and emails share. It is here because ``notifier`` is the lowest package that shows anything."""
 
-from __future__ import annotations
-
 import re
 from functools import cache
 from importlib.resources import files

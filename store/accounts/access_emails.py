@@ -1,7 +1,5 @@
 """Read the emails that tell a user of losing or regaining access (rules 20, 21 and 23)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date
 

@@ -1,7 +1,5 @@
 """Find the accounts that have or once had an email address, including closed accounts."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

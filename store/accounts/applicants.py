@@ -4,8 +4,6 @@ An applicant is someone whose registration has not been decided yet. Applicants 
 follow their registration.
 """
 
-from __future__ import annotations
-
 from messages.message import normalize_address
 from store.accounts import sessions
 from store.contract import Conflict, Transaction

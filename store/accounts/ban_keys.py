@@ -1,7 +1,5 @@
 """Tell which bans are new, quickly enough for a page, by comparing short keys instead of loading the bans."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Find the bans that are in effect: the licensing offices' sanctions, and administrators' suspensions and revocations."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

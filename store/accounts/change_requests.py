@@ -3,8 +3,6 @@
 Lock the account before you call a function that writes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

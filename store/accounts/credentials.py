@@ -1,7 +1,5 @@
 """Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Find the holders of a CSP registration who have no account, and store when they were reminded to register (rule 5)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date

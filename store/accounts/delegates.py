@@ -1,7 +1,5 @@
 """Store the links between delegates and supervisors (rules 7 and 23)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -3,8 +3,6 @@
 Only the hash of a link's secret is stored (rule 38).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -4,8 +4,6 @@ A factor is the seed of an authenticator app (TOTP), with single-use recovery co
 the site's sealing keys. Lock the account with ``accounts.get_for_update`` before you change its factor.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

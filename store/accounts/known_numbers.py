@@ -3,8 +3,6 @@
 A number that administrators have corrected on the form is not among them, because it never was the user's.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,5 @@
 """Store the last day on which each user used the system. A delegate's search is not the supervisor's use."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from store.contract import Transaction

@@ -1,7 +1,5 @@
 """Store launches (rule 123). A launch opens a patient report directly from the patient's chart in an EHR."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

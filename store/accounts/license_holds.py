@@ -3,8 +3,6 @@
 A ``key`` is the ``credentials.match_key`` of a CSP number.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Find out how current the state's license list is, and which accounts depend on a newer one (rule 21)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

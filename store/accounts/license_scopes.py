@@ -5,8 +5,6 @@ status was reported for the account or registration ``a17``. The column ``creden
 ``license:a17``. A ``key`` is the ``credentials.match_key`` of a license number.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Final
 

@@ -3,8 +3,6 @@
 Unknown addresses are counted too, so that nobody can learn who has an account (rule 36).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Store when each of an account's main credential numbers was last confirmed (rule 21)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -1,7 +1,5 @@
 """Find the names that users have reported and no administrator has confirmed (rule 22)."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from store.contract import Transaction, parse_timestamp

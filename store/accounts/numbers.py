@@ -3,8 +3,6 @@
 An account's numbers can change after approval, so both the form and the account are checked.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -4,8 +4,6 @@ A supervisor who ignores the last reminder is *listed* for administrators. Some 
 until an administrator marks it as done.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime

@@ -1,7 +1,5 @@
 """Store portal sessions (rule 120). Only the hash of a session's secret is stored (rule 38)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal

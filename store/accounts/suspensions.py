@@ -5,8 +5,6 @@ is the state's controlled substance registration). When a user reports a change 
 account, an administrator must check it.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime

@@ -1,7 +1,5 @@
 """Store the versions of the terms of use, and who accepted them (rules 1 and 26)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, datetime
 

@@ -1,7 +1,5 @@
 """Read only the name of a user or an applicant, for pages that show many of them."""
 
-from __future__ import annotations
-
 from messages.values.sentences import format_full_name
 from store.contract import Transaction
 

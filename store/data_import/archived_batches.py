@@ -1,7 +1,5 @@
 """Order the batches of archived ASAP files that are imported with one extract time (rule 49)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read whole tables for ``pmp export``. Each page can have a transaction of its own, so none lasts for hours."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -1,7 +1,5 @@
 """Read and write what a batch of imported reviews needs, with one statement for all of its rows (rule 130)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 from typing import NamedTuple

@@ -3,8 +3,6 @@
 An import can be repeated, so this module also finds what an earlier one has stored.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ Accounts from the state's previous system have no password. The invitation is an
 limited number are sent each day.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -10,8 +10,6 @@ The stored time of an extract is moved back by centuries (``backdate_extract_tim
 that pharmacies send.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime

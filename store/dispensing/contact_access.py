@@ -6,8 +6,6 @@ A *holder* is an account that has the address, or once had it. Its *situation* i
 "suspended, barred, since …". A confirmation applies for as long as the holder's situation stays the same.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Mapping

@@ -1,7 +1,5 @@
 """Store the history of each dispenser's contacts (rule 61)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import datetime

@@ -4,8 +4,6 @@ A rejected record leaves an open error until the pharmacy corrects it. If there 
 contacts can dismiss the error instead.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Final

@@ -6,8 +6,6 @@ contain if they had arrived in order. For example, Monday's record arrives after
 record and then the void, so the record stays void.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal, NamedTuple

@@ -3,8 +3,6 @@
 A parameter named ``dispenser`` or ``keys`` takes keys of the register, as in ``dispensers.py``.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence

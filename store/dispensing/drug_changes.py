@@ -9,8 +9,6 @@ Comparing two tables takes seconds, so a load has three steps, of which only the
 If another load has changed the table in between, nothing is stored, and the caller begins again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

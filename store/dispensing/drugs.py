@@ -11,8 +11,6 @@ A few products of other labelers are built in.
 ``drug_changes.py`` writes the entries.
 """
 
-from __future__ import annotations
-
 import json
 import tomllib
 from collections.abc import Collection, Hashable, Iterable, Mapping

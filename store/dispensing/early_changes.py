@@ -5,8 +5,6 @@ leading zeros, or under another of the pharmacy's numbers, only if that record i
 00123 is recovered, the void must move to it, or the voided fill would be back. A revised fill would be there twice.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import datetime
 from itertools import takewhile

@@ -5,8 +5,6 @@ is listed with its name, as in ``submitters:gateway``. Nothing ever leaves the l
 be imported at any time.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager

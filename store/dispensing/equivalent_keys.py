@@ -4,8 +4,6 @@ A pharmacy may identify itself by another of its registered numbers, and its sof
 leading zeros or drop them. The stored record keeps its key.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence

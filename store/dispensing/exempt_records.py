@@ -1,7 +1,5 @@
 """Find the stored records whose exemption may have changed, and change their marks (rule 43)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from typing import Final

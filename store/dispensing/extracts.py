@@ -6,8 +6,6 @@ than an earlier one. So an imported row gets the time of its extract, moved back
 0426-12-17. Comparing two versions then needs no additional column.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Final
 

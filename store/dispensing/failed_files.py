@@ -1,7 +1,5 @@
 """Store the open errors of files that were rejected as a whole, each with the data that it awaits (rule 47)."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence

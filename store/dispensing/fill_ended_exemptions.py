@@ -4,8 +4,6 @@ For example, an exemption is declared through December 31, and a fill on March 1
 lasts through December 31 again. If there is another fill on June 5, it lasts only through June 4.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

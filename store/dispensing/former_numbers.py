@@ -5,8 +5,6 @@ treated as if it were sent under AB1234563. The same holds before the register k
 another number that it knows. All other pharmacies cost no statement here.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple

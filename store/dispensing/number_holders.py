@@ -11,8 +11,6 @@ A number that was never given up has no rows.
 ``dispenser`` is a dispenser's key, except in the table of records, where that column has the number.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

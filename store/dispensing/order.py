@@ -13,8 +13,6 @@ A ``Receipt`` says how a message reached us:
 * ``made_at`` is the time in its header. It is set only if that time was ahead of our clock, so that an earlier one was stored.
 """
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

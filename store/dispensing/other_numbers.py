@@ -5,8 +5,6 @@ same record under another of the pharmacy's registered numbers is called its twi
 under the other numbers, which a single query shows.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence

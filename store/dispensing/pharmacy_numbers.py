@@ -7,8 +7,6 @@ A match says whose number it is, and not whether its records are protected. That
 ``number_holders.find_treatment_numbers`` about the number under which a record arrived (rule 98).
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple

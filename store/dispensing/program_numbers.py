@@ -4,8 +4,6 @@ A row is about the records that one dispenser has under one number. A sale repla
 number keeps saying what the seller was.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass

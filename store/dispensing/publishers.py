@@ -4,8 +4,6 @@ A publisher is a RabbitMQ user that sends dispensation data, and ``name`` is its
 pharmacy, and its submitters are the users that may report for it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final, Literal, NamedTuple

@@ -6,8 +6,6 @@ adds the superseded versions to the history. Nothing else may change these recor
 A version's ``by_seq`` is the message that is recorded as having superseded it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace

@@ -3,8 +3,6 @@
 Each of them is a step. The result is the same as if the steps were applied one by one, in their order.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence

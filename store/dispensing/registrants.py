@@ -4,8 +4,6 @@ Only pharmacies have such a table, because a file gives their details once. A pa
 patients from the records as they were sent, so storing a record costs nothing extra.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from functools import lru_cache

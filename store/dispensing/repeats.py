@@ -1,7 +1,5 @@
 """Read the stored files and records that a pharmacy may be sending for a second time (rule 48)."""
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping

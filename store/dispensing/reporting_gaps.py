@@ -3,8 +3,6 @@
 A dispenser's overdue gaps share one open error, through which administrators can dismiss them.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence

@@ -3,8 +3,6 @@
 The search begins when there is a drug table, and reads the records in the order in which they were stored.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

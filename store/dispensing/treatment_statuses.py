@@ -6,8 +6,6 @@ dispenser registers such a number, it inherits the status, and the number's row 
 The table ``other_sites`` has the numbers whose records came with the NPI or NCPDP number of a dispenser that does not have them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 Nothing about the records is stored, because a mistyped number would attach them to another pharmacy.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date, timedelta

@@ -7,8 +7,6 @@ to patients, and is stored under its greatest sound. A message's last row has a 
 that row exists, the message counts as awaiting projection.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final

@@ -1,12 +1,10 @@
 """Replace asyncpg's errors by ours, which tell an operator what is wrong and contain no stored values."""
 
-from __future__ import annotations
-
 import ssl
 from collections.abc import Awaitable, Iterator, Mapping
 from contextlib import contextmanager
 from traceback import walk_tb
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 import asyncpg
@@ -16,8 +14,6 @@ from messages.tls import explain_certificate_error
 from store.contract import Conflict
 from store.engines._system_views import find_hidden_views
 from store.engines.error_details import describe_error
-
-T = TypeVar("T")
 
 _LONGEST_WRITER = """
     SELECT host(client_addr) AS machine, application_name, pid,
@@ -113,7 +109,7 @@ def translate_open_errors(url: str) -> Iterator[None]:
         raise _build_unavailable_error(error, describe_server(url)) from error
 
 
-async def translate_errors(work: Awaitable[T], server: str) -> T:
+async def translate_errors[T](work: Awaitable[T], server: str) -> T:
     """Await the work, and replace the driver's errors by ours."""
     try:
         return await work
@@ -128,7 +124,7 @@ async def translate_errors(work: Awaitable[T], server: str) -> T:
         raise _build_unavailable_error(error, server) from None
 
 
-async def translate_timeout(work: Awaitable[T], server: str) -> T:
+async def translate_timeout[T](work: Awaitable[T], server: str) -> T:
     """Report a statement timeout as ``StoreTooSlow``.
 
     If the server is actually unavailable, the rollback fails next, and its error replaces this one.

@@ -1,7 +1,5 @@
 """Find out which of PostgreSQL's system views a hardened server hides from our user."""
 
-from __future__ import annotations
-
 from typing import TYPE_CHECKING, Any, Final
 
 if TYPE_CHECKING:

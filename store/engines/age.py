@@ -1,7 +1,5 @@
 """Check that the database schema and this release are compatible. These queries work on the schema of every release."""
 
-from __future__ import annotations
-
 import re
 from datetime import datetime, timedelta
 from importlib import metadata

@@ -5,8 +5,6 @@ open read transaction rules that out: either it uses the log, which then cannot 
 which then cannot be written. Other writers do not wait for it.
 """
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing, suppress
 from pathlib import Path

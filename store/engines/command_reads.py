@@ -1,7 +1,5 @@
 """Let an operator's command read for as long as it takes. Its reads have no time limit, but end when it is interrupted."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

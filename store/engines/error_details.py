@@ -1,7 +1,5 @@
 """Describe a database error without its text, which may contain the values of a row."""
 
-from __future__ import annotations
-
 from traceback import walk_tb
 
 _ENGINES = "store/engines/"

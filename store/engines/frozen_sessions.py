@@ -5,8 +5,6 @@ statement: after preparing it, while sending its rows, or while reading its resu
 frozen process's kernel still answers keepalives. A user may end its own sessions, so this needs no superuser.
 """
 
-from __future__ import annotations
-
 import asyncio
 from typing import TYPE_CHECKING, Any, Final
 

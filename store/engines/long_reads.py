@@ -1,7 +1,5 @@
 """Keep slow reads, such as those of scheduled jobs, from delaying messages. On SQLite they get their own connection."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from contextvars import ContextVar

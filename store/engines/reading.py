@@ -1,7 +1,5 @@
 """Let a long-running job read without holding a transaction open."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass

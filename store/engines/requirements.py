@@ -3,8 +3,6 @@
 Operators write ``PMP_STORE`` for libpq, but our driver is asyncpg.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Recognize a SQLite file that `pmp move` has retired, without an event loop and without changing the file."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Let a read transaction continue after a failed statement. SQLite does so anyway, but PostgreSQL needs a savepoint."""
 
-from __future__ import annotations
-
 from typing import cast
 
 from store.contract import EngineTransaction, Transaction

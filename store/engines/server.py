@@ -4,8 +4,6 @@ A failover to an asynchronous standby takes the database back in time, and the l
 The connection pool reconnects by itself, so a process may not even see an error.
 """
 
-from __future__ import annotations
-
 from messages.errors import StoreAway
 from store.contract import Transaction
 

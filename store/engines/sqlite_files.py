@@ -1,7 +1,5 @@
 """Notice that an open SQLite file was deleted or replaced. SQLite would keep writing to it, and all of that would be lost."""
 
-from __future__ import annotations
-
 import os
 from contextlib import suppress
 from pathlib import Path

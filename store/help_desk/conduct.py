@@ -3,8 +3,6 @@
 A complaint comes from a person or is raised by the system. Storing it opens a case.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

@@ -5,8 +5,6 @@ Administrators are notified twice about a target: shortly before it is due, and 
 reopened or its category changes.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

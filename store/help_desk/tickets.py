@@ -1,7 +1,5 @@
 """Store help desk tickets and every step taken on them (rules 70–75)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

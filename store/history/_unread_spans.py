@@ -4,8 +4,6 @@ For example, the projection has passed message 10, and message 13 is a file with
 11 to 12, and 14 onward.
 """
 
-from __future__ import annotations
-
 import sys
 from bisect import bisect
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Store what an administrator has approved for an investigator, and which pages of it were collected (rule 97)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import datetime

@@ -3,8 +3,6 @@
 The state sends complete lists of the valid cards. A long list may arrive in several messages.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass

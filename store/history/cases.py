@@ -1,7 +1,5 @@
 """Find open law enforcement cases across accounts, and close one for a user who no longer has access (rules 24, 104)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from typing import NamedTuple

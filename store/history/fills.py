@@ -7,8 +7,6 @@ records that it has not reached are called unread, or unprojected, and must be s
 * All other unread messages are scanned by ranges of sequence numbers, called spans.
 """
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Collection, Iterable, Sequence

@@ -1,7 +1,5 @@
 """Read a prescriber's fills month by month, including those that the projection has not read yet (rules 90, 100)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Collection, Iterable, Sequence
 from dataclasses import dataclass

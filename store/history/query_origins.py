@@ -1,7 +1,5 @@
 """Store and find who sent a query under a user's name: the broker user, and the operator of a command (rules 60, 124)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from datetime import datetime

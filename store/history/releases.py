@@ -1,7 +1,5 @@
 """Log each release of a patient's fills: who received them, when and why (rules 104 and 112)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

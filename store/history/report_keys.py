@@ -3,8 +3,6 @@
 An encrypted ``ReportCopy`` of every report is kept as it was sent.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator
 from datetime import datetime

@@ -5,8 +5,6 @@ A request searches for a patient, and may first be answered with a list of candi
 investigator then collects the report.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Store when a user got a new role, and find the requests for reports that came before it (rule 97)."""
 
-from __future__ import annotations
-
 from store.contract import Transaction
 
 

@@ -4,8 +4,6 @@ The history is combined from several logs: requests for patient reports, release
 and views, and audits themselves.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

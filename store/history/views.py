@@ -1,7 +1,5 @@
 """Store the views of a patient that are no report, such as the comparison of a possible patient match (rule 124)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Iterable, Sequence
 from dataclasses import dataclass

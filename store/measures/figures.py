@@ -1,7 +1,5 @@
 """Store the published statistics of each quarter, and track whether their emails have been queued (rule 128)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -4,8 +4,6 @@ After its *pause*, the address gets its emails again, but it remains suppressed 
 failure begins a new pause.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ ones. A message gets its inbox number only when it is processed, because readers
 numbers. Bodies are stored in compressed chunks (the column ``part``).
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Read how much has been sent since an email last failed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import NamedTuple

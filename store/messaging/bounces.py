@@ -3,8 +3,6 @@
 A suppressed address (also called marked or stopped) gets only urgent emails during its pauses (``address_pauses.py``).
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 from typing import Literal

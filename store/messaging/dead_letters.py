@@ -4,8 +4,6 @@ Each dead letter has its own row number (the column ``no``), and the inbox numbe
 a short hash that is the same for all messages that failed for the same reason.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass

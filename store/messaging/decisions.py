@@ -4,8 +4,6 @@ A deferred message or an open dead letter can run late, so all decisions are sto
 always stored, because a crashed worker or a failover may hold back a message of which the database knows nothing.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Mapping
 from dataclasses import dataclass

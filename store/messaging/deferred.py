@@ -1,7 +1,5 @@
 """Store deferred messages: those that wait for a retry or for a prerequisite. They never wait in the broker."""
 
-from __future__ import annotations
-
 import hashlib
 import json
 import re

@@ -1,7 +1,5 @@
 """Find out in one statement which background work is due. Work that the statement omits waits for up to a minute."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 from typing import Final, Literal
 

@@ -1,7 +1,5 @@
 """Store the bounces that came from another mailbox than the one we wrote to, such as a member of a group address."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from messages.message import normalize_address

@@ -5,8 +5,6 @@ sequence number (``seq``). To settle it is to store its outcome. The answer is t
 duplicate gets the same reply.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field

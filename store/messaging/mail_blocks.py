@@ -1,7 +1,5 @@
 """Store which addresses a block affects. A *block* is a provider's refusal of our emails, with one x.7.x status."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

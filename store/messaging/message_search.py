@@ -6,8 +6,6 @@ group and merges their newest messages. So its work grows with the number of gro
 The inbox has the processed messages, each with a sequence number (``seq``). The backlog has those that are not processed yet.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Inbox numbers (``seq``) give only the order of processing, which differs when a submission waits in the backlog.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A repeated request is sealed the same way, so the inbox recognizes it as a dupli
 secrets.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

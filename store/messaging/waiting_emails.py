@@ -1,7 +1,5 @@
 """Change an email that is not due yet, so that a series of events makes one email."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass

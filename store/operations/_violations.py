@@ -1,7 +1,5 @@
 """Put into words the inconsistencies that ``overview.reconcile`` finds, each with its first examples."""
 
-from __future__ import annotations
-
 from bisect import insort
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Remember which operator alerts were emailed to the operators on call, so that each email is sent once."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from datetime import datetime

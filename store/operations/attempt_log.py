@@ -4,8 +4,6 @@ An attempt that runs alone is logged before it begins, and its outcome deletes t
 an attempt that was lost with its process.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from datetime import datetime

@@ -14,8 +14,6 @@ The trail stores keyed hashes of field values, never the values. They show which
 value is the same as before. The earlier value's hash is in the record's previous entry.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence

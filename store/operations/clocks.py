@@ -4,8 +4,6 @@ A clock that was ahead can postpone outgoing and deferred messages, and can make
 dates that have not come yet. In the queries, ``believed_to`` is the latest time that is still plausible.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import UTC, date, datetime, timedelta

@@ -5,8 +5,6 @@ operating system frees the space however the process ends. The file has only num
 key never leaves the memory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import sqlite3

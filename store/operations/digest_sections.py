@@ -9,8 +9,6 @@ Each item is one JSON text under a *position*. For the section at position 7 of 
 Three more positions belong to the whole digest. Databases contain all these numbers, so they must not change.
 """
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Final, NamedTuple
 

@@ -6,8 +6,6 @@ columns that no statement ever updates are compared. SQLite's own parser finds t
 here. Rows that were added in bulk are counted, and reviews and the access log also have one hash for each row.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections import Counter, defaultdict

@@ -3,8 +3,6 @@
 Each is identified by a text (``part``), which ``handlers.operations.alert_keys`` builds and parses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

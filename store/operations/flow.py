@@ -1,7 +1,5 @@
 """Store the heartbeats of processes, and message counts in five-minute slots. Each process writes both every 30 seconds."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """Store which tasks on the administrators' list are done, for tasks such as phone calls that leave no other record."""
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from store.contract import Transaction

@@ -1,7 +1,5 @@
 """Name the health checks of message intake in the table of failures."""
 
-from __future__ import annotations
-
 from typing import Literal
 
 Check = Literal["broker", "routing", "queues", "http", "unchecked"]

@@ -3,8 +3,6 @@
 It verifies that every message is in exactly one place, and that the audit trail is intact.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

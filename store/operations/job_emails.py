@@ -1,7 +1,5 @@
 """Find the emails that a scheduled job has queued. Only the audit trail, with their hashed keys, names the job."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Container, Iterable
 from dataclasses import dataclass

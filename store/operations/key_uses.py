@@ -1,7 +1,5 @@
 """Find the stored data that still depends on each encryption or audit key, so that no key is retired too early."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Callable
 from typing import Literal, NamedTuple

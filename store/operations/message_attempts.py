@@ -4,8 +4,6 @@ They come from three tables: the attempt log (attempts that left it unfinished),
 and its row in the inbox (the final outcome). In the inbox, ``settled_at`` is NULL if the outcome was stored on receipt.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime

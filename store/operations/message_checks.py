@@ -5,8 +5,6 @@ message must have that message. For example, if the inbox says "done" but the on
 rule ``not_in_trail``. ``_violations.py`` puts the name of each rule into words.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Iterator
 from dataclasses import dataclass, field

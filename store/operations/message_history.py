@@ -4,8 +4,6 @@ The history combines its row in the inbox, its dead letters (permanent failures)
 messages that it caused, and what operators did about them.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

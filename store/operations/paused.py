@@ -1,7 +1,5 @@
 """Store which components an operator has paused: queues, relay services and scheduled jobs. All machines read this table."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime

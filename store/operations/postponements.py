@@ -1,7 +1,5 @@
 """Store which scheduled jobs have postponed a penalty, so that any scheduler can repeat their runs."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, datetime
 

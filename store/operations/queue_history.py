@@ -1,7 +1,5 @@
 """Keep the length and the wait of each queue in five-minute slots. A slot without a row was not measured."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Store the latest sample of each RabbitMQ queue, and define when a queue is behind or late."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final, Literal

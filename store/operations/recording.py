@@ -3,8 +3,6 @@
 A change is the name of an SQL statement with a keyed hash of each parameter, so the trail holds no values.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 

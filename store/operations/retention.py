@@ -5,8 +5,6 @@ All other tables keep their rows. ``tests/house/test_nothing_kept_is_deleted.py`
 Each function handles at most ``page`` rows from before the time ``before``. Call it until it returns 0.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass
 from datetime import datetime, timedelta

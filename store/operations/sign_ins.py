@@ -1,7 +1,5 @@
 """Store the one-time links with which operators sign in to the console. Only the hashes of their secrets are stored."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 from typing import Final

@@ -1,7 +1,5 @@
 """Store that a long run of a scheduled job (sweep) is making progress, so that it can be told from one that is stuck."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final

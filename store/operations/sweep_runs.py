@@ -4,8 +4,6 @@ A long run commits its work in several steps. ``by`` is the name of the machine,
 a run has queued.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from contextlib import contextmanager
 from contextvars import ContextVar

@@ -4,8 +4,6 @@ They are either in the backlog, a table in which they are queued by sender, or s
 here are *checkpoints*: the last time at which each submission queue was empty. ``store.operations.waiting`` covers all queues.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

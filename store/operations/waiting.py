@@ -4,8 +4,6 @@ For example, a queue was last empty at 9:00, a sample shows that it is processed
 backlog arrived at 9:05. Then the wait is since 9:20 in the queue, since 9:05 in the backlog, and since 9:05 overall.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass

@@ -4,8 +4,6 @@ A blocking key (a "clue" in the schema) is a keyed hash of a value such as an ID
 share one are compared with each other.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Read the dispensing records which suggest that two patients are one person (rule 117)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from store.contract import Row, Transaction

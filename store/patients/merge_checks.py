@@ -4,8 +4,6 @@ One flag serves two checks: whether a pending match satisfies the merge rule, an
 recheck). For example, a new fill flags a pending match, the check merges its patients, and a later void flags it for a recheck.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable
 

@@ -7,8 +7,6 @@ change that in two ways:
 * A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
 """
 
-from __future__ import annotations
-
 import json
 import secrets
 from collections.abc import Iterable, Mapping, Sequence

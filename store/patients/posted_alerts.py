@@ -1,7 +1,5 @@
 """Store the alerts that users post about patients (rule 28). ``alerts.py`` has those that the records cause."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass

@@ -5,8 +5,6 @@ order of their messages. It moves them in the projection, the derived table that
 In the functions below, ``was`` and ``becomes`` are the old and the new patient key.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from store.contract import Row, Transaction, Value

@@ -1,7 +1,5 @@
 """Count and renew the clinical alerts whose patient report a prescriber has not viewed yet (rule 29)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import date
 

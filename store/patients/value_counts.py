@@ -3,8 +3,6 @@
 Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence

@@ -9,8 +9,6 @@ running may commit a lower one.
 SQLite keeps no deleted rows, and reuses their numbers. Its cursor stays at 0.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 
 from store.contract import Store, Transaction

@@ -6,8 +6,6 @@ A database that has lost its newest change records gives their numbers to new on
 show whether the database has it, and the database also remembers the random IDs of its recent records.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -4,8 +4,6 @@ A format is a schema version, counted in migrations: change records apply only t
 means that no changes are being captured.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

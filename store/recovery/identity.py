@@ -1,7 +1,5 @@
 """Store the ID that ties a database (a store) to its RabbitMQ virtual host. ``get`` works on the schema of every release."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

@@ -6,8 +6,6 @@ schema calls a change record a "note", and its encrypted bytes a "box".
 A recovery restores the records that the database lacks, applies single messages again, and stores *findings* about the rest.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from datetime import date, datetime

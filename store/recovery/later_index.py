@@ -5,8 +5,6 @@ file at once, so the operating system frees the space however the process ends. 
 key never leaves the memory.
 """
 
-from __future__ import annotations
-
 import hashlib
 import secrets
 import sqlite3

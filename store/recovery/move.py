@@ -12,8 +12,6 @@ no process can create an empty database in its place.
 """
 # ruff: noqa: S608 - all names come from our own tables
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import Awaitable, Callable, Collection, Iterator, Mapping
 from contextlib import closing, contextmanager

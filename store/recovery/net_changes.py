@@ -4,8 +4,6 @@ PostgreSQL keeps every version of a row until the transaction ends, and passes o
 the changes are combined in large batches, and only each row's last image in a batch is written.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping

@@ -4,8 +4,6 @@ No error contains a stored value, so the drivers' own texts are never passed on.
 """
 # ruff: noqa: S608 - all names come from our own tables
 
-from __future__ import annotations
-
 import hashlib
 import marshal
 import sqlite3

@@ -3,8 +3,6 @@
 Repairing the missing queue or binding does not bring those messages back, so it must not end the alert.
 """
 
-from __future__ import annotations
-
 from datetime import datetime
 
 from store.contract import Transaction

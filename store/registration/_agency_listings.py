@@ -6,8 +6,6 @@ review her account. If she appears on the list of agency B, that review is not n
 Dates are ISO texts as they are stored, which sort like dates.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

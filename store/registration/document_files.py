@@ -1,7 +1,5 @@
 """Store the files of registration documents in encrypted parts, under their SHA-256. They are never deleted (rule 62)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 They are never deleted (rules 4 and 62).
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Store registrations (applications for an account), their states, and the decisions about them."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

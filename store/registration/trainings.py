@@ -1,7 +1,5 @@
 """Find the users who have yet to take the training that their role requires (rule 8)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Store what people were told about a registration, link request or role change that waits for them (rule 12)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, datetime
 

@@ -4,8 +4,6 @@ Each additional number "counts as" its account's main number. The table holds nu
 Dispensation records have a dash before the suffix that identifies a prescriber within an institution: AB1234563-X12.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Sequence
 

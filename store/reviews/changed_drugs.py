@@ -4,8 +4,6 @@ No index finds a drug's records, because it would slow down intake. So the searc
 and patient key. ``numbers`` are NDCs, or the leading parts that identify a product or a labeler.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection
 from typing import NamedTuple

@@ -6,8 +6,6 @@ was stored under JON's key until then, such as reviews.
 The projection computes these rows from the versions of the records. ``handlers/patients/corrections.py`` has the rule.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple

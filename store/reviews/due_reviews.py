@@ -1,7 +1,5 @@
 """Count and list the reviews that prescribers must still do (rule 55)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass

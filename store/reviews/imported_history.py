@@ -5,8 +5,6 @@ patients at once. It queues each with the first day to recount, and takes up tha
 queued patient who gets a new fill joins those.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Compare the dispensation records with their index by patient, in pages, and return the few that need a closer look."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """Count what the projection must still do for the stored records and reviews. ``catch_up.py`` counts the work on the history."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 from store.contract import Transaction

@@ -4,8 +4,6 @@ The stream is ordered by ``seq``, the sequence number of the message that brough
 date, and then by prescription number. A span may begin and end inside a large message.
 """
 
-from __future__ import annotations
-
 import json
 from typing import Literal, NamedTuple
 

@@ -3,8 +3,6 @@
 The derived tables that list records by patient lack some fields, such as the unit and the drug schedule.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Look up one patient on a prescriber's lists of due reviews and clinical alerts (rules 29, 55, 105)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from datetime import date, datetime
 from typing import NamedTuple

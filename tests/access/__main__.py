@@ -1,7 +1,5 @@
 """Play any number of stories about accounts: ``make stories SEEDS=1-100``."""
 
-from __future__ import annotations
-
 import gc
 import sys
 from contextlib import nullcontext

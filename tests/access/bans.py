@@ -1,7 +1,5 @@
 """Check that a ban follows the person: a barred person has no access, or is in a task that is open or was decided since."""
 
-from __future__ import annotations
-
 from tests.access.cast import Account
 from tests.access.credentials import Credential
 from tests.access.story import Story, Subjects

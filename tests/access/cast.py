@@ -1,7 +1,5 @@
 """The people of a story, and what has been decided about them. Nothing here asks the site."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime

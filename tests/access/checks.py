@@ -1,7 +1,5 @@
 """Compare what people can do, and the administrators' tasks about them, with what the story has decided."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from typing import Any, NamedTuple
 

@@ -1,7 +1,5 @@
 """What the story has said about a license or registration. The statement with the latest date counts (rule 21)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime
 from functools import reduce

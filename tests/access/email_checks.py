@@ -1,7 +1,5 @@
 """Check that the emails of a story are true when they arrive, and that their readers can do what they ask."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -4,8 +4,6 @@ A rejected message decides nothing. If it was delayed, it may be rejected becaus
 example because its sender's account is closed by now. Only ``superseded`` needs a later decision on the same value.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timedelta
 from typing import TYPE_CHECKING, Any

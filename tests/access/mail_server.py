@@ -1,7 +1,5 @@
 """A mail server that keeps what it has delivered, and can delay the emails to one address."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Callable
 from dataclasses import dataclass, field

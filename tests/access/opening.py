@@ -1,7 +1,5 @@
 """The beginning that all stories share."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from messages.account import AccountTermsPublished

@@ -1,7 +1,5 @@
 """Let Hypothesis choose the steps of stories, and shrink a story that fails."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from contextlib import AsyncExitStack, ExitStack

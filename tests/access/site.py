@@ -1,7 +1,5 @@
 """The correction test's site, with handlers that can fail, an operator who replays, and requests that are rolled back."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field, fields, replace

@@ -1,14 +1,12 @@
 """Send the messages of a story, let some of them arrive late or fail, and record what they decide."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from itertools import count
 from random import Random
-from typing import Any, Literal, TypeVar
+from typing import Any, Literal
 
 from messages.answer import Answer
 from messages.envelope import Envelope
@@ -19,7 +17,6 @@ from tests.access.site import AccessSite
 from tests.access.values import Receipt
 from tests.correction.site import StepFailed
 
-T = TypeVar("T")
 Subjects = Collection[Account | Pharmacy]
 Fate = Literal["prompt", "late", "retried", "dead"]
 _FATES: Sequence[Fate] = (*["prompt"] * 7, "late", "retried", "dead", "dead")
@@ -72,11 +69,11 @@ class Story:
         self._checked_email_count = 0
         self._receipt_numbers, self._numbers = count(1), count(1)
 
-    def choose(self, *options: T) -> T:
+    def choose[T](self, *options: T) -> T:
         """Return one of the options. Put the plainest first, because a failed story shrinks toward it."""
         return self.chance.choice(options) if self.chance else options[0]
 
-    def maybe(self, value: T) -> T | None:
+    def maybe[T](self, value: T) -> T | None:
         """Return the value of an optional field, or omit it."""
         return self.choose(value, None)
 

@@ -1,7 +1,5 @@
 """In random stories about accounts, access and tasks change only for a reason that the story gave."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.message import kinds

@@ -3,13 +3,9 @@
 The order of receipt is not the order of processing, because a message can wait, be retried or be replayed.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from typing import Any, Generic, Literal, NamedTuple, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Literal, NamedTuple
 
 
 class Receipt(NamedTuple):
@@ -20,7 +16,7 @@ class Receipt(NamedTuple):
 
 
 @dataclass(eq=False)
-class Decided(Generic[T]):
+class Decided[T]:
     """A value, and the position of the message that decided it."""
 
     value: T
@@ -42,7 +38,7 @@ class Decided(Generic[T]):
         self.no = max(self.no, receipt.no)
 
 
-class Newest(Decided[T]):
+class Newest[T](Decided[T]):
     """The newest of several additions, such as documents. An older one is still accepted."""
 
     def is_superseded(self, value: Any, receipt: Receipt) -> bool:
@@ -72,7 +68,7 @@ class Link(Decided[Literal["none", "asked", "approved"]]):
 
 
 @dataclass(eq=False)
-class Imported(Decided[T]):
+class Imported[T](Decided[T]):
     """A value that extracts keep up to date until somebody changes it here (rule 130)."""
 
     is_changed_here: bool = False

@@ -1,7 +1,5 @@
 """Check that whenever something has waited for eight days, somebody who can act has an open task or has been reminded."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

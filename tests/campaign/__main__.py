@@ -1,7 +1,5 @@
 """Run a campaign of seeded faults against the real processes: ``make faults SEEDS=1-1000``."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

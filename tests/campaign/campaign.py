@@ -1,7 +1,5 @@
 """Run rounds of messages and faults one after the other, and check each of them."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

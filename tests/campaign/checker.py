@@ -3,8 +3,6 @@
 All effects are short texts such as ``ticket 7-1 opened``. A lost effect is missing here, and a doubled one is there twice.
 """
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections import Counter, defaultdict

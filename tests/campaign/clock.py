@@ -1,7 +1,5 @@
 """The clock that the campaign moves for all processes. ``python -m tests.campaign.clock`` is a bulk process with it."""
 
-from __future__ import annotations
-
 import ctypes
 import mmap
 import os

@@ -1,7 +1,5 @@
 """Plan records and their corrections, with a jump of the clock between them. They name no time, so only their receipt counts."""
 
-from __future__ import annotations
-
 import json
 import random
 from typing import Any, NamedTuple

@@ -1,7 +1,5 @@
 """A power cut of the broker, which takes the newest records from the journal."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 

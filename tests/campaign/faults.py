@@ -1,7 +1,5 @@
 """Strike the site with one fault, and end the fault when the block ends."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import shutil
@@ -10,7 +8,7 @@ import sqlite3
 from collections.abc import AsyncIterator, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, closing, nullcontext, suppress
 from pathlib import Path
-from typing import NamedTuple, TypeVar
+from typing import NamedTuple
 
 import asyncpg
 from tenacity import stop_after_attempt
@@ -23,7 +21,6 @@ from tests.helpers.mail_sink import Action, HangUp, Say, Stage, Stall
 from tests.helpers.servers import rabbitmqctl
 from workers.infrastructure.retry import retrying
 
-T = TypeVar("T")
 Strike = Callable[[CampaignSite, Fault], AbstractAsyncContextManager[None]]
 
 
@@ -69,7 +66,7 @@ async def strike(site: CampaignSite, one: Fault) -> None:
         await asyncio.sleep(one.seconds)
 
 
-def _one_of(places: Sequence[T], fault: Fault) -> T:
+def _one_of[T](places: Sequence[T], fault: Fault) -> T:
     return places[int(fault.place * len(places))]
 
 

@@ -3,8 +3,6 @@
 The bodies are plain JSON and ASAP. Nothing here uses the code that handles them.
 """
 
-from __future__ import annotations
-
 import gzip
 import json
 import random

@@ -1,7 +1,5 @@
 """A portal with its own AMQP client: it publishes until RabbitMQ confirms, and keeps every answer and event."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """One process of the site: the real roles, with a clock that the campaign can move."""
 
-from __future__ import annotations
-
 import os
 import sys
 from collections.abc import Mapping, Sequence

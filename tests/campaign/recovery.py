@@ -1,7 +1,5 @@
 """Back up before a round. After it, recover a copy of the backup from the journal, and compare it with the live store."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import random

@@ -1,7 +1,5 @@
 """The site of a campaign: two real workers, a mail server, and proxies on all lines between them and the servers."""
 
-from __future__ import annotations
-
 import asyncio
 import ctypes
 import json

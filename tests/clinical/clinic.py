@@ -3,8 +3,6 @@
 CLINICAL_ANSWERS=folder .venv/bin/pytest tests/clinical -k sqlite     # also writes each answer as JSON and as a page
 """
 
-from __future__ import annotations
-
 import os
 from dataclasses import dataclass, field
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """Provide one store of each engine for all stories. ``pmp drugs load`` has loaded the FDA's rows of their products."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

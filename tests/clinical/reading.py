@@ -1,7 +1,5 @@
 """Read a report as its users do."""
 
-from __future__ import annotations
-
 import json
 import re
 

@@ -5,8 +5,6 @@ It needs root, and Debian's packages iproute2, postgresql, vde-switch and vde-wi
 The machines are network namespaces. All of them, their files and their processes vanish with this process, however it ends.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

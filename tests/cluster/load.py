@@ -3,8 +3,6 @@
 The check reads the tables itself.
 """
 
-from __future__ import annotations
-
 import asyncio
 import itertools
 import time
@@ -104,7 +102,7 @@ class Load:
             try:
                 await publisher.publish(message, message_id=name)
                 self.confirmed.add(name)
-            except (BrokerAway, Misconfigured):
+            except BrokerAway, Misconfigured:
                 await asyncio.sleep(0.5)
 
     async def is_calm(self) -> bool:

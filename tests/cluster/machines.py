@@ -1,7 +1,5 @@
 """Machines on one machine: network namespaces on a bridge, each with its own address and host name."""
 
-from __future__ import annotations
-
 import os
 import signal
 import subprocess

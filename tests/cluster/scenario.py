@@ -1,7 +1,5 @@
 """Strike one machine after the other while messages arrive, and measure each pause."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

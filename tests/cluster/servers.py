@@ -1,7 +1,5 @@
 """The servers of the cluster, set up as ``docs/operations/high-availability.md`` says."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """Change a store directly, as no part of the program may."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

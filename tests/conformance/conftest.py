@@ -1,7 +1,5 @@
 """Run each test of this folder on both database engines."""
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import AsyncIterator, Awaitable, Callable

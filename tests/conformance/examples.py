@@ -1,7 +1,5 @@
 """Sample messages, and short functions to write and read them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from messages.envelope import Envelope, Key

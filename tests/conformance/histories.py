@@ -3,8 +3,6 @@
 .venv/bin/python -m tests.conformance.histories 5000     # so many histories on SQLite; prints each seed that differs
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import sys

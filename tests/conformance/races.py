@@ -1,7 +1,5 @@
 """Send a message that races with another transaction."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from handlers.outcomes import Outcome

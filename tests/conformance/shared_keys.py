@@ -1,7 +1,5 @@
 """Two persons have one patient key. A plain model says which records belong to whom."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime, time, timedelta

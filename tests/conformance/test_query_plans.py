@@ -5,8 +5,6 @@ range of everybody's rows, such as a month, or all that one user or pharmacy has
 which rows are few, and which scans are accepted.
 """
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from contextlib import closing

@@ -1,7 +1,5 @@
 """Run the correction test with many seeds: ``make corrections SEEDS=1-100``."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import re

@@ -1,7 +1,5 @@
 """Find the differences between two sites' views, and list those that are right."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import Counter

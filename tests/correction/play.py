@@ -1,7 +1,5 @@
 """Play one seed on both sites, and compare what their users see."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Run one site in this process: the real handlers, projection, jobs and mail relay, without RabbitMQ."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -3,8 +3,6 @@
 A *record* is a dictionary of ASAP fields, including those of its pharmacy and of its one ingredient, if it is a compound.
 """
 
-from __future__ import annotations
-
 import random
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Sequence

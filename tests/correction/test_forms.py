@@ -1,7 +1,5 @@
 """The same facts give the same result in any form."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

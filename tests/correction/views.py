@@ -1,7 +1,5 @@
 """Read what users see, with the messages that a portal sends."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import asdict
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Provide a site for each fault test, and stop its processes at the end."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Publish tickets during a fault, and prove that each had its effect once."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Iterator, Sequence

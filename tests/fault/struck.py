@@ -6,8 +6,6 @@ answer_made     a private answer is ready, and has not left
 mail_taken      the mail server has said 250, and nothing has marked the mail
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import signal
@@ -16,7 +14,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import AbstractAsyncContextManager, asynccontextmanager, nullcontext
 from dataclasses import dataclass
 from types import TracebackType
-from typing import Self, TypeVar
+from typing import Self
 
 from messages.envelope import Envelope
 from notifier.render import Mail
@@ -28,8 +26,6 @@ from workers.consumer.processor import Processor
 from workers.relay.private_replies import PrivateAnswers
 from workers.settings import Settings
 from workers.startup import process
-
-T = TypeVar("T")
 
 
 @dataclass(slots=True)
@@ -63,11 +59,11 @@ class StruckStore:
     write_lock: AbstractAsyncContextManager[None]
     """On SQLite, it keeps the next write from locking the file before the process has passed ``after_commit``."""
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         async with self.write_lock:
             return await self._write(unit)
 
-    async def _write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def _write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         if unit.__module__ != Processor.__module__:  # only transactions with messages count
             return await self.store.write(unit)
 
@@ -80,7 +76,7 @@ class StruckStore:
         self.strike.passed("after_commit")
         return done
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         return await self.store.read(unit)
 
     async def migrate(self) -> Sequence[str]:

@@ -1,7 +1,5 @@
 """An answer without a valid address is shown to an operator. It does not block other answers."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

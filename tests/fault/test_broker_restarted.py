@@ -1,7 +1,5 @@
 """The broker stops or is killed under load. No message is lost or handled twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Iterator
 from contextlib import AsyncExitStack, aclosing

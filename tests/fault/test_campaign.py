@@ -1,7 +1,5 @@
 """A few rounds of the campaign of seeded faults. ``make faults`` runs thousands."""
 
-from __future__ import annotations
-
 from tests.campaign.campaign import campaign
 from tests.campaign.site import running
 from tests.helpers.site import SubprocessSite

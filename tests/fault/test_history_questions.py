@@ -1,7 +1,5 @@
 """Questions about patients: a worker dies before it answers, and nothing names a patient afterwards (rules 108 to 111)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import signal

@@ -1,7 +1,5 @@
 """The machine of a worker disappears during a transaction. PostgreSQL gets no signal."""
 
-from __future__ import annotations
-
 import signal
 from pathlib import Path
 from urllib.parse import urlsplit

@@ -1,7 +1,5 @@
 """The mail server fails at any stage. The reported outcome is right, and no mail is sent twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 
@@ -135,11 +133,7 @@ async def test_a_cancelled_send_leaves_no_half_used_connection(stage: Stage) -> 
             sink.fail(stage, Stall(keep=True))
             sending = asyncio.create_task(transport.send(example_mail(), nothing))
             await sink.silent.wait()
-            while (
-                not sending.done()
-            ):  # Python 3.11's wait_for keeps a cancellation to itself if its result comes just then
-                sending.cancel()
-                await asyncio.sleep(0)
+            sending.cancel()
             with pytest.raises(asyncio.CancelledError):
                 await sending
             outcomes = [await transport.send(example_mail(key=key), nothing) for key in ("2", "3")]

@@ -1,7 +1,5 @@
 """A message that ends the process each time becomes a dead letter. The others are handled."""
 
-from __future__ import annotations
-
 from tests.fault.load import accounted, publish, settled, tickets
 from tests.helpers.site import KILLER, SubprocessSite, example_ticket, until
 

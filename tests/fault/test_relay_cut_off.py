@@ -1,7 +1,5 @@
 """A relay cut off between publishing and the confirm publishes again: every event and answer arrives, and is marked sent."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

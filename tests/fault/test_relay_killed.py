@@ -3,8 +3,6 @@
 Of all the mails of its turn only those under way are in doubt, one a connection at most.
 """
 
-from __future__ import annotations
-
 import signal
 from typing import Any
 

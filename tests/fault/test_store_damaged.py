@@ -1,7 +1,5 @@
 """A store whose file is damaged is nothing to wait for: the process ends and says so, and the messages stay with the broker."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from contextlib import closing

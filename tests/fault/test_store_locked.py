@@ -1,7 +1,5 @@
 """Another process locks the store. Work waits, and nothing is lost."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import AsyncIterator

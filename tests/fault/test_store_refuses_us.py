@@ -1,7 +1,5 @@
 """Every role waits for a PostgreSQL that refuses the login. At the start the process ends with 78."""
 
-from __future__ import annotations
-
 import uuid
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """PostgreSQL stops or is killed under load. No message is lost or handled twice."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A deferred message whose handler never ends stops the process, as in a consumer. After its attempts it is a dead letter."""
 
-from __future__ import annotations
-
 from messages.ticket import TicketAnswered
 from tests.fault.load import accounted
 from tests.helpers.site import STUCK, SubprocessSite, example_ticket, until

@@ -1,7 +1,5 @@
 """A worker is paused (SIGSTOP) and goes on. No message is lost or handled twice."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The worst bodies cost a worker neither much memory nor much time. Each is stored, and later messages are handled."""
 
-from __future__ import annotations
-
 import gzip
 import resource
 

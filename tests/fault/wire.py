@@ -1,7 +1,5 @@
 """AMQP 0-9-1 as a proxy sees it: a way through it, and what some frames have in them (class and method, 1.8.3)."""
 
-from __future__ import annotations
-
 from urllib.parse import urlsplit, urlunsplit
 
 from tests.helpers.tcp_proxy import TcpProxy

@@ -4,8 +4,6 @@ It damages the samples and what earlier searches kept, by a seed that is printed
 ``corpus`` and from then on tried by every test run.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import random

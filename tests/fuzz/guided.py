@@ -4,8 +4,6 @@ It begins with the samples and with what earlier searches kept, and grows a corp
 next run goes on. A file that is handled wrongly is kept beside the others and from then on tried by every test run.
 """
 
-from __future__ import annotations
-
 import argparse
 import hashlib
 import subprocess

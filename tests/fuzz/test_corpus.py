@@ -1,7 +1,5 @@
 """What a long search once found is handled right ever after (rule 46)."""
 
-from __future__ import annotations
-
 import random
 from itertools import islice
 

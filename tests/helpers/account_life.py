@@ -1,7 +1,5 @@
 """Short functions to open accounts, log in and read the result."""
 
-from __future__ import annotations
-
 import json
 from datetime import date
 from typing import Any

@@ -1,7 +1,5 @@
 """Make ASAP files for tests: a good one, and ways to break it."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping, Sequence
 from datetime import UTC, date, datetime
 

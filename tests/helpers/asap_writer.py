@@ -1,7 +1,5 @@
 """Write ASAP files that the reader reads back unchanged: for samples, benchmarks and tests."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass

@@ -3,8 +3,6 @@
 ``python -m tests.helpers.census WORDS`` runs ``pmp WORDS`` so that ``request_census`` can ask it and its bulk process.
 """
 
-from __future__ import annotations
-
 import asyncio
 import functools
 import gc

@@ -1,7 +1,5 @@
 """A console in this process, and a real browser to open it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil
@@ -107,7 +105,7 @@ def chromium() -> dict[str, Any]:
         return {"executable_path": installed_shell}
     try:
         folder = unpacked("chromium-headless-shell")
-    except (pytest.skip.Exception, pytest.fail.Exception):
+    except pytest.skip.Exception, pytest.fail.Exception:
         if full_browser := shutil.which("chromium"):
             return {"executable_path": full_browser}
         raise

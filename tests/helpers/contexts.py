@@ -1,7 +1,5 @@
 """Make what a test gives to a handler: the context, and a vault."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import Any
 

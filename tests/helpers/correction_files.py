@@ -1,7 +1,5 @@
 """Write a series of files that takes the same records through every kind of correction."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import NamedTuple

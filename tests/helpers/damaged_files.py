@@ -1,7 +1,5 @@
 """Damage an ASAP file, and check that its file status report still adds up."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 

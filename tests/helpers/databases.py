@@ -1,20 +1,16 @@
 """Stores for tests: opened, made to fail, read and changed."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass, field
 from functools import cache
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 from store.contract import Store, Transaction
 from store.engines.postgres import PostgresStore
 from store.engines.sqlite import SqliteStore, _migrate, open_sqlite
-
-T = TypeVar("T")
 
 
 class ProcessEnded(BaseException):
@@ -36,7 +32,7 @@ class FaultyStore:
     store: Store
     faults: list[Fault | None] = field(default_factory=list)
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         fault = self.faults.pop(0) if self.faults else None
         if fault is None:
             return await self.store.write(unit)
@@ -44,7 +40,7 @@ class FaultyStore:
             await self.store.write(unit)
         raise fault.error
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         return await self.store.read(unit)
 
     async def migrate(self) -> Sequence[str]:

@@ -1,7 +1,5 @@
 """Compare every code, result, event and reminder that a handler or a sweep produces in this process with what is declared."""
 
-from __future__ import annotations
-
 import json
 import sys
 import traceback

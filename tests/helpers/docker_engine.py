@@ -1,7 +1,5 @@
 """A stand-in for Docker's engine on loopback, for the real client libraries. It follows the Docker Engine API, v1.47."""
 
-from __future__ import annotations
-
 import json
 import re
 import threading

@@ -1,7 +1,5 @@
 """Sequences of messages and scheduled jobs that together send every type of email."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Read a whole database, table by table, without the product's own statements."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections import defaultdict

@@ -1,7 +1,5 @@
 """Pass a vendor's extract of fills through the reader and the handler, without the command."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from frontends.data_import._asap_fills import open_asap_files

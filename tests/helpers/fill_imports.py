@@ -1,7 +1,5 @@
 """Rows of an extract of fills, and an operator who imports them with `pmp import fills`."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

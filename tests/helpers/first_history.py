@@ -4,8 +4,6 @@ The rows in ``tests/house/fda`` are unchanged ones from the National Drug Code D
 Source: US Food and Drug Administration; public domain.
 """
 
-from __future__ import annotations
-
 import email.policy
 import json
 import shutil

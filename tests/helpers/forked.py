@@ -4,8 +4,6 @@ A copy is a real process with its own id, variables, signals and exit code. It s
 A test of the imports, or of how the interpreter starts or ends, needs ``sys.executable`` instead.
 """
 
-from __future__ import annotations
-
 import asyncio
 import multiprocessing
 import os

@@ -1,7 +1,5 @@
 """Make one message of each kind for the help desk and for misconduct cases."""
 
-from __future__ import annotations
-
 from messages.conduct import ConductNoted, ConductOutcomeRecorded, ConductReferred, ConductReported
 from messages.message import Message
 from messages.ticket import (

@@ -1,7 +1,5 @@
 """Users who ask for patients' histories, on a store of either engine. They open the answers with their own keys."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta
 from typing import Any

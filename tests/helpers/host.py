@@ -1,7 +1,5 @@
 """Adapt the tests to the proxy and the file systems of the machine that runs them."""
 
-from __future__ import annotations
-
 import os
 import shutil
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Serve the HTTP API in this process, and call it with a plain HTTP client."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

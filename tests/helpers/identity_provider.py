@@ -1,7 +1,5 @@
 """A small identity provider for tests: OpenID Connect with the code flow. It signs everybody in as one person."""
 
-from __future__ import annotations
-
 import hashlib
 import time
 from base64 import b64decode, urlsafe_b64encode

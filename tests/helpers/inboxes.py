@@ -1,7 +1,5 @@
 """A site whose messages and daily jobs go through the real handlers, scheduler and relay, seen through people's inboxes."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Make messages fail in the real processor, and run them again after later ones."""
 
-from __future__ import annotations
-
 import base64
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta

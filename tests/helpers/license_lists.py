@@ -1,7 +1,5 @@
 """Load license lists for a small state, whose registrations expire on one day."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, time, timedelta
 from zoneinfo import ZoneInfo
 

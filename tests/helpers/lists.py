@@ -1,7 +1,5 @@
 """Request a list as the portal does."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from handlers.outcomes import Done, Refuse

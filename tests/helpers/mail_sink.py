@@ -6,8 +6,6 @@ async with MailSink() as sink:
     assert [mail.recipient for mail in sink.mails] == [...]
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import email

@@ -1,7 +1,5 @@
 """Limit the memory of a process, as Linux counts it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager

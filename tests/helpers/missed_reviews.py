@@ -1,7 +1,5 @@
 """Read one prescriber's missed reviews in the three places that show them."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from handlers.digest import DigestContext, SectionRows

@@ -1,7 +1,5 @@
 """Let days pass on a bench. The real scheduler runs the daily jobs, and each email that they queue is rendered."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, time, timedelta

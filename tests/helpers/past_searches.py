@@ -1,7 +1,5 @@
 """Store a long history of patient searches quickly, with the rows and audit entries that the integrity check compares."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """List the possible patient matches and merge them, as an administrator does."""
 
-from __future__ import annotations
-
 from handlers.outcomes import Done, Refuse
 from messages.history_report import Proposal
 from messages.patient import PatientMerged, PatientProposalsListed

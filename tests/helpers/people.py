@@ -1,7 +1,5 @@
 """Write people with accounts directly to a store, for tests of what they may do."""
 
-from __future__ import annotations
-
 import zlib
 from datetime import UTC, date, datetime
 from functools import cache

@@ -1,7 +1,5 @@
 """Make records, files, drugs and dispensers for tests. Today is Monday, 15 June 2026."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, datetime
 from typing import Any

@@ -1,7 +1,5 @@
 """Ask both engines how they would run a statement, and describe each read of a table in the same terms."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections import defaultdict

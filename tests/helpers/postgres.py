@@ -1,7 +1,5 @@
 """Find a PostgreSQL server for tests: the one in the environment, one in Docker, or a private one."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

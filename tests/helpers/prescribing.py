@@ -1,7 +1,5 @@
 """Give prescribers accounts and fills in the third quarter of 2026."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 
 from tests.helpers import people

@@ -4,8 +4,6 @@ A message gets its inbox row, its audit entry and its place in the order of deci
 the processor, this lets exceptions reach the test, accepts any sender, and takes no decision lock, so that tests can cause races.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import datetime
 from functools import partial

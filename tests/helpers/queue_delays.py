@@ -1,7 +1,5 @@
 """Store the samples that running workers would, and run a job as the scheduler does."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 from handlers.sweeps import sweeps

@@ -3,8 +3,6 @@
 The load and the arguments are derived from the statement's text, so that it finds as much work as possible.
 """
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import asynccontextmanager

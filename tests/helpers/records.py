@@ -1,7 +1,5 @@
 """Store records the way a message does, one message for each record."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from datetime import UTC, date, datetime

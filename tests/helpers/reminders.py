@@ -1,7 +1,5 @@
 """A practice whose reminders go through the real scheduler, outbox and relay to a mail server that a test can turn off."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime, time, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Play a pharmacy's submissions day by day through June 2026, and read what administrators and prescribers see."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from datetime import UTC, date, datetime, timedelta

@@ -1,7 +1,5 @@
 """Find the files of this repository."""
 
-from __future__ import annotations
-
 import subprocess
 from pathlib import Path
 from tempfile import TemporaryDirectory

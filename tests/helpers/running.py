@@ -1,7 +1,5 @@
 """A store in which everything runs: live processes, and every sweep in time."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from datetime import datetime, timedelta
 

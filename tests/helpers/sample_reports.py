@@ -1,7 +1,5 @@
 """Make up a patient report without a store, for tests of how it is shown."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Find changes of a JSON Schema that refuse a body which was valid before."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from typing import Any
 

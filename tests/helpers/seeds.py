@@ -3,8 +3,6 @@
 The seed is the test's ID, so tests that share a site get different names and numbers.
 """
 
-from __future__ import annotations
-
 from random import Random
 from weakref import WeakSet
 

@@ -3,8 +3,6 @@
 An ending is a short text, such as ``account order7-1 is suspended``. ``ENDINGS`` reads the same texts from a store.
 """
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from typing import NamedTuple

@@ -1,7 +1,5 @@
 """Share servers between tests, wait for conditions, and find running processes."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import fcntl
@@ -17,7 +15,7 @@ from contextlib import AbstractContextManager, AsyncExitStack, ExitStack, contex
 from dataclasses import replace
 from pathlib import Path
 from subprocess import PIPE, STDOUT
-from typing import Any, TypeVar
+from typing import Any
 from unittest.mock import patch
 from urllib.parse import urlsplit, urlunsplit
 
@@ -28,8 +26,6 @@ from frontends.local.rabbitmq import Broker, private_rabbitmq
 from messages.errors import Misconfigured
 from tests.helpers.postgres import Database, own_database
 
-Server = TypeVar("Server", Broker, Database)
-
 RIGHTS_OF_A_WORKER = {
     "configure": r"^pmp\.doctor\.",  # queues for test messages of the doctor
     "write": r"^(pmp\.inbound$|pmp\.events$|amq\.default$|pmp\.doctor\.)",  # answers use the default exchange
@@ -39,7 +35,9 @@ RIGHTS_OF_A_WORKER = {
 
 
 @contextmanager
-def shared_server(folder: Path, name: str, started: AbstractContextManager[Server]) -> Iterator[Server]:
+def shared_server[Server: (Broker, Database)](
+    folder: Path, name: str, started: AbstractContextManager[Server]
+) -> Iterator[Server]:
     """Provide one server to all processes of a test run.
 
     The first process starts it. At the end it waits until no other process uses the server, and stops it.

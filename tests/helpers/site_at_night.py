@@ -1,7 +1,5 @@
 """A site at 3 a.m. with failures in it, made through the store's own functions."""
 
-from __future__ import annotations
-
 import json
 import random
 from datetime import datetime, timedelta

@@ -5,8 +5,6 @@ async with TcpProxy("127.0.0.1", 5672) as proxy:
     proxy.cut_all()
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Change the pharmacy registry, report methadone in every way, and read what each audience gets (rule 98)."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Write the spreadsheets that a state gets from its earlier vendor."""
 
-from __future__ import annotations
-
 import csv
 
 from tests.helpers.people import PRESCRIBER, own_numbers

@@ -1,7 +1,5 @@
 """Ask a web application without a network."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from urllib.parse import urlencode, urlsplit
 

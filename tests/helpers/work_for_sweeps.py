@@ -1,7 +1,5 @@
 """Fill a store so that every sweep has work, and has rows that it must leave alone. All of it grows with one number."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta

@@ -3,8 +3,6 @@
 `tests/helpers/declared.py` compares the declarations with what handlers really do, in every test.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

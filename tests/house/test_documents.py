@@ -1,7 +1,5 @@
 """The documents agree with the code, and every link into them or out of them arrives."""
 
-from __future__ import annotations
-
 import ast
 import json
 import re

@@ -1,7 +1,5 @@
 """What is logged is on the allow-list: a field that is not would be dropped, and its event's reason with it."""
 
-from __future__ import annotations
-
 import ast
 from pathlib import Path
 

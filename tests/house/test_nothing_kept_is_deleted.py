@@ -1,7 +1,5 @@
 """Check that no statement deletes documents, records or the audit trail, or changes a history (rules 60 and 62)."""
 
-from __future__ import annotations
-
 import ast
 import re
 import sqlite3

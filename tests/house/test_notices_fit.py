@@ -1,7 +1,5 @@
 """Whatever handlers and sweeps tell becomes an email: the notice is known, and the facts they give fit it."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator
 from pathlib import Path

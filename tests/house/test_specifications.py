@@ -1,7 +1,5 @@
 """Programs that were written for an earlier release still work."""
 
-from __future__ import annotations
-
 import copy
 import json
 from collections import Counter

@@ -1,7 +1,5 @@
 """The rules of the house that a command can check."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from importlib import resources

@@ -1,7 +1,5 @@
 """Start `pmp up` in a folder, and run commands on its site."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

@@ -1,7 +1,5 @@
 """A pharmacy gets its login with one command while the processes run, and loses it with another (rule 61)."""
 
-from __future__ import annotations
-
 import base64
 import json
 import os

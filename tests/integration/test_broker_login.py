@@ -1,7 +1,5 @@
 """A process ends with 78 if the broker refuses its login at the start. Later it waits."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """The console in a real browser: the way from an alarm to a replay, and a check of each page for accessibility."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from functools import partial

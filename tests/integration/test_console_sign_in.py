@@ -1,7 +1,5 @@
 """Operators sign in at the console through an identity provider. Their groups decide what they may do."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """The demo, played smaller than for people."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The doctor on a real broker: each misconfiguration is made, and must be found by its name."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

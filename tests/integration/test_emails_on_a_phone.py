@@ -1,7 +1,5 @@
 """No email needs sideways scrolling at 320 px (WCAG 1.4.10)."""
 
-from __future__ import annotations
-
 import pytest
 
 from notifier.catalog import load_catalog

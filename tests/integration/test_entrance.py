@@ -1,7 +1,5 @@
 """Clients without AMQP send messages over HTTP and get the same answers."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import gzip

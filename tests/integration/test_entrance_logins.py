@@ -1,7 +1,5 @@
 """Only RabbitMQ's check of the client's own password opens the HTTP API and FHIR (rule 61)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import uuid

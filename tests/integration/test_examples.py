@@ -1,7 +1,5 @@
 """The clients in ``examples/`` work as they are written, in each language."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from pathlib import Path

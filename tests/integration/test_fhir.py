@@ -1,7 +1,5 @@
 """A health record system asks for a history over HTTP, through RabbitMQ and the workers."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator
 from datetime import timedelta

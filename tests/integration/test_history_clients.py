@@ -1,7 +1,5 @@
 """A doctor asks for a patient through RabbitMQ, with ``pmp history`` and with a client in Node (rules 80 to 93, 108)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import shutil

@@ -1,7 +1,5 @@
 """The steps of "Install on a server" work with the installer's settings and its ``pmp``, up to the first history."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """Hundreds of wrong logins at once: what protects accounts is answered meanwhile (rules 20, 36, 37)."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 from datetime import UTC, datetime

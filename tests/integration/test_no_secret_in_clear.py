@@ -1,7 +1,5 @@
 """Passwords and the secrets of links are never readable in the broker, the store or the logs (rule 38)."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import email

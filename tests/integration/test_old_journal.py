@@ -4,8 +4,6 @@ Its client and its workers continued the kept store ``format2`` on RabbitMQ 4.0.
 stream delivered them, with the end mark of that release's `pmp recover`. Only the machine's name in that mark was replaced.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """A private answer reaches its sender through RabbitMQ and is stored nowhere. A duplicate gets it again."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Mapping, Sequence
 from dataclasses import replace

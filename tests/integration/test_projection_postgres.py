@@ -1,7 +1,5 @@
 """PostgreSQL may commit a smaller number after a greater one. The projection reads both."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """The table of publishers is kept twice: by the broker's own permissions, and by the workers (rule 61)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

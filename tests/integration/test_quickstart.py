@@ -1,7 +1,5 @@
 """On a new `make up` site, the quickstart, the registration example and the sample messages work as they are written."""
 
-from __future__ import annotations
-
 import ast
 import base64
 import json

@@ -1,7 +1,5 @@
 """A database is lost. Last night's backup and the journal bring everything back, and nothing is sent twice."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import socket

@@ -1,7 +1,5 @@
 """The relay publishes many replies at once and in order, and marks only those as sent that RabbitMQ has confirmed."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Private servers keep their data over a restart, and end with the process that started them."""
 
-from __future__ import annotations
-
 import os
 import re
 import signal

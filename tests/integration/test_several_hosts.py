@@ -1,7 +1,5 @@
 """An address may lead to several machines. One that does not work must not hide the others."""
 
-from __future__ import annotations
-
 import asyncio
 import random
 import socket

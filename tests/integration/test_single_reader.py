@@ -31,7 +31,7 @@ class Reader:
     """A consumer with its own lines to the broker and the database. It stands in for its store, too."""
 
     name: str
-    queue: "OrderedQueue"
+    queue: OrderedQueue
     line: object
     has_database: bool = True
     is_database_full: bool = False

@@ -1,7 +1,5 @@
 """Email over a real SMTP connection: kept connections, TLS, login, the order of things."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A database either works, or is refused at the start with the cause."""
 
-from __future__ import annotations
-
 import sqlite3
 import ssl
 import uuid

@@ -1,7 +1,5 @@
 """Rule 63 on real servers: one that does not prove its name gets no login."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from pathlib import Path

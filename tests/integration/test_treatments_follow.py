@@ -1,7 +1,5 @@
 """A running site: records and reviews that are published become treatments by themselves, behind the stream (rules 51–56)."""
 
-from __future__ import annotations
-
 import json
 import signal
 from collections.abc import AsyncIterator

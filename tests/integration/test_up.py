@@ -1,7 +1,5 @@
 """``pmp up`` as an operator has it: one command, a private broker, commands from another terminal, and an end without remains."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import gzip

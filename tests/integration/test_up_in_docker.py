@@ -1,7 +1,5 @@
 """``pmp up`` where Docker answers. The engine is a stand-in, whose container is a real RabbitMQ."""
 
-from __future__ import annotations
-
 import json
 import signal
 

@@ -1,7 +1,5 @@
 """A pharmacy system writes files into a folder. Each one is sent once, and its report appears beside it."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import shutil

@@ -1,7 +1,5 @@
 """Use and check pages in Chromium, by what a person sees."""
 
-from __future__ import annotations
-
 import base64
 import os
 import re

@@ -1,7 +1,5 @@
 """A small health record system with SMART's EHR launch. Like SMART's launcher, it takes a code twice and names no key."""
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from base64 import b64decode, urlsafe_b64encode

@@ -1,7 +1,5 @@
 """The real portal in front of the real handlers, without broker or browser."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager, closing

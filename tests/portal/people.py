@@ -1,7 +1,5 @@
 """Make up people by messages, and read their emails. It works on the site in this process and on that of `pmp up`."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Make up a pharmacy with a contact who has no account, and its files."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import datetime
 

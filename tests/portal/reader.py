@@ -1,7 +1,5 @@
 """Use pages by their visible labels, as a browser without scripts does."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from datetime import date

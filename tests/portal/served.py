@@ -1,7 +1,5 @@
 """The site of the stories: one `pmp up` and one Chromium for all, and new browser profiles for each."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import os

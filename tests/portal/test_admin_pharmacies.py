@@ -1,7 +1,5 @@
 """An administrator keeps the register of dispensers, and ends each row of Today that is about one."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 

@@ -1,7 +1,5 @@
 """Somebody without pharmacy software enters, corrects and withdraws one fill."""
 
-from __future__ import annotations
-
 import re
 from contextlib import contextmanager
 from dataclasses import replace

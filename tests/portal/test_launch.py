@@ -306,7 +306,7 @@ async def test_the_cookie_opens_no_other_page_and_the_session_ends(clinic):
     left = await page.client.get(clinic.ehr.launch({}, {}), follow_redirects=False)
     (cookie,) = left.headers.get_list("set-cookie")
     assert cookie.startswith("__Host-pmp-launch-")
-    assert set(cookie.split("; ")[1:]) == {"Path=/", "SameSite=None", "Secure", "Partitioned", "HttpOnly"}
+    assert set(cookie.split("; ")[1:]) == {"Path=/", "SameSite=none", "Secure", "Partitioned", "HttpOnly"}
 
     report, keys = (await clinic.launch(browser=page)).response.url, keys_of(page)
     for secret in (keys.cookie, keys.session):

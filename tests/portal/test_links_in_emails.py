@@ -3,8 +3,6 @@
 The journeys cover every notice, or `tests/house/test_notices_fit.py` fails.
 """
 
-from __future__ import annotations
-
 import re
 import secrets
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """A pharmacy sees its skipped days and failed files, and an administrator resolves them."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """A pharmacy's contact sends reports, and is told in plain words what to correct."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

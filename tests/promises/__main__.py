@@ -1,7 +1,5 @@
 """Check the promises in any number of stories: ``make promises SEEDS=1-100``."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

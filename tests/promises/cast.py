@@ -1,7 +1,5 @@
 """The people, pharmacies and drugs of every story. There are so few that namesakes and changed numbers are common."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import NamedTuple
 

@@ -1,7 +1,5 @@
 """What users did and were told. The diary knows who everybody really is, but none of the product's algorithms."""
 
-from __future__ import annotations
-
 from copy import copy
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta

@@ -3,8 +3,6 @@
 A bug gets a repair, and never an exception. When the manual loses a limit, delete its exception.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from dataclasses import replace
 from datetime import date

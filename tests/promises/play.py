@@ -1,7 +1,5 @@
 """Play a story, check the promises, and shrink a story that breaks one."""
 
-from __future__ import annotations
-
 import traceback
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, NamedTuple

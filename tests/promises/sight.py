@@ -1,12 +1,10 @@
 """Read what users see at one moment, mostly with the correction test's views. Looking changes nothing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable
 from functools import wraps
 from types import SimpleNamespace
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from messages.history_report import Fill, HistoryAnswer, HistoryReport
 from messages.list import DueReview, ListedPatient, MissingDays, OpenError, RaisedAlert
@@ -17,7 +15,6 @@ from tests.promises.cast import PHARMACIES, PHARMACIST, STRANGER, Name, email_of
 from tests.promises.diary import DAY, Key, Record
 from tests.promises.world import World
 
-_Read = TypeVar("_Read", bound=Callable[..., Awaitable[Any]])
 _ROW_TYPES = {"reviews_due": DueReview, "alerts": RaisedAlert, "missing_days": MissingDays, "open_errors": OpenError}
 
 
@@ -28,7 +25,7 @@ class Found(NamedTuple):
     reports: list[HistoryReport]
 
 
-def _once(read: _Read) -> _Read:
+def _once[Read: Callable[..., Awaitable[Any]]](read: Read) -> Read:
     """Read only once, and undo the reading."""
 
     @wraps(read)

@@ -4,8 +4,6 @@ Each story has a theme, and its own subset of the steps and of their unusual arg
 others. Any change here gives every seed another story.
 """
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from functools import partial

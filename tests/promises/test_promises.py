@@ -1,7 +1,5 @@
 """In random stories, what the product has told its users stays true."""
 
-from __future__ import annotations
-
 from unittest.mock import patch
 
 import pytest

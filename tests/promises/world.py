@@ -1,7 +1,5 @@
 """The correction test's site on a database in memory, where a story, or a look at its result, can be undone."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator
@@ -11,7 +9,7 @@ from dataclasses import replace
 from datetime import UTC, date, datetime
 from itertools import count
 from pathlib import Path
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 import structlog
 
@@ -32,7 +30,6 @@ from tests.promises.diary import DAY, Diary
 from tests.unit.handlers.bench import HandlerBench
 from workers import factory
 
-T = TypeVar("T")
 START = datetime(2026, 6, 1, 15, tzinfo=UTC)
 OTHER_PHARMACY = write_entry("Ash")
 """The diary does not follow this pharmacy's records."""
@@ -51,10 +48,10 @@ class _MemoryStore:
     def __init__(self, connection: sqlite3.Connection) -> None:
         self.connection = connection
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         return _run_unit(unit, self.connection)
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         self.connection.execute("SAVEPOINT unit")
         try:
             return _run_unit(unit, self.connection)

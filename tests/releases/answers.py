@@ -1,7 +1,5 @@
 """Let today's handlers answer messages of every sort, and return the JSON as a portal receives it."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import timedelta

@@ -6,8 +6,6 @@ It runs under pytest because it needs the guards' own fixtures and servers. The 
 It also needs ``pg_dump``. The new folder gets only what earlier releases lack.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import subprocess

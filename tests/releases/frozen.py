@@ -5,8 +5,6 @@ Never edit these files. If a test here fails, bring the old form back, or list i
 A new name needs no entry.
 """
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

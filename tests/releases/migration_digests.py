@@ -1,7 +1,5 @@
 """Compute the digests by which a change to a released migration is noticed."""
 
-from __future__ import annotations
-
 import hashlib
 
 from store.statements import split_script

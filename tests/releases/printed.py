@@ -3,8 +3,6 @@
 `pmp submit`, `pmp history` and `pmp lists NAME` need workers and print their answers unchanged. ``answers.py`` makes those.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import re

@@ -3,8 +3,6 @@
 A line ``OWNER needs NAME`` is a demand on the caller, such as a required flag. All other lines are offers.
 """
 
-from __future__ import annotations
-
 import ast
 import csv
 import inspect

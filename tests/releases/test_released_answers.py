@@ -1,7 +1,5 @@
 """A released client can read today's answers and events. It checks types and enumerations, and ignores most new fields."""
 
-from __future__ import annotations
-
 import copy
 import json
 import re

@@ -1,7 +1,5 @@
 """Stores know their migrations by name, so a released one never changes."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 

@@ -1,7 +1,5 @@
 """What a release offered is still there, and nothing that it offered demands more now."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

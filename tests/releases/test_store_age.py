@@ -1,7 +1,5 @@
 """A store and a program of different releases: the operator learns what to do, and nothing is damaged."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 

@@ -1,7 +1,5 @@
 """Today's code finishes the work that each release left in its store, on both engines."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import timedelta

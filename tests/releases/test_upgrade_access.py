@@ -1,7 +1,5 @@
 """Sessions, second factors, added logins and imported data of release 0.3.0 work after the upgrade, on both engines."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

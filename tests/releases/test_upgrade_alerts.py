@@ -1,7 +1,5 @@
 """After an upgrade, old fills are judged by today's rules and cause no flood of emails (rule 29)."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

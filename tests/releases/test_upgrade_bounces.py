@@ -1,7 +1,5 @@
 """After an upgrade from 0.7.0, earlier bounces raise no alert, suppress no address and send no email again."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

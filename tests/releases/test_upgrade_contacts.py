@@ -1,7 +1,5 @@
 """A contact whose account moved before the upgrade keeps the mailbox's access, and becomes a task (rule 61)."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.outcomes import Done

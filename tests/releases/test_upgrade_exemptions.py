@@ -1,7 +1,5 @@
 """An upgrade from 0.14.0 repairs the marks of exempt records, and finds the signs from before the drug table (rules 43, 98)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

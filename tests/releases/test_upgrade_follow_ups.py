@@ -1,7 +1,5 @@
 """Files that failed, and days that were skipped, before the upgrade get no follow-up afterward."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

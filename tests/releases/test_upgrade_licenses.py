@@ -1,7 +1,5 @@
 """An upgrade suspends and reinstates nobody, and a license list that 0.6.0 stored then counts as old (rule 21)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """After an upgrade from 0.6.0, reported days stay reported, and owed days stay owed until their data arrives."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Facts that a release may have left in the outbox still become an email that reads well."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime

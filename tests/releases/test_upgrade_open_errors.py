@@ -1,7 +1,5 @@
 """Reports take account of an error from before the upgrade, which has no digest of its patient (rules 47, 93)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

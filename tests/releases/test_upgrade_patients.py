@@ -1,7 +1,5 @@
 """Patients whose keys change with the upgrade keep their ids, reviews and decisions, on both engines."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """The submissions that a release stored belong to their pharmacies after the upgrade."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helpers.databases import change

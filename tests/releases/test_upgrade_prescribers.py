@@ -1,7 +1,5 @@
 """After an upgrade, earlier fills reach their prescriber by NPI without a burst of emails (rule 21)."""
 
-from __future__ import annotations
-
 from contextlib import contextmanager
 from datetime import timedelta
 

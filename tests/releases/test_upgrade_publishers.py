@@ -1,7 +1,5 @@
 """The old sealing and server-named reply queues work only for messages that were received before the upgrade."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """After an upgrade from 0.5.0, reminders about the past are neither sent nor left for an operator."""
 
-from __future__ import annotations
-
 import json
 import sqlite3
 from contextlib import closing

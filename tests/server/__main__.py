@@ -3,8 +3,6 @@
 It needs root, and Debian's packages debootstrap and systemd-container. It tests the bundle of a commit, not uncommitted changes.
 """
 
-from __future__ import annotations
-
 import argparse
 import os
 import shutil

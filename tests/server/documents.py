@@ -1,7 +1,5 @@
 """Upload an applicant's document as 0.16.0 did, and open it after the upgrade."""
 
-from __future__ import annotations
-
 import json
 
 from tests.server.procedures import DESK, PASSWORD, Operator

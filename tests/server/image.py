@@ -1,7 +1,5 @@
 """Prepare the file system of a Debian 13 server, and build bundles with its Python. Both are cached in ``.cache/server``."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """The procedures of a site's later years: a new Python, database, broker or server."""
 
-from __future__ import annotations
-
 import shutil
 import tempfile
 from pathlib import Path

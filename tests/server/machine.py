@@ -1,7 +1,5 @@
 """Boot a copy of the Debian folder, and run commands in it. The server has only a loopback interface."""
 
-from __future__ import annotations
-
 import os
 import re
 import shlex

@@ -1,7 +1,5 @@
 """Read the commands of the manual, so that the tests run what an operator would run."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """The pharmacies of a test server. They keep their passwords, their SSH key and the server's host keys elsewhere."""
 
-from __future__ import annotations
-
 import re
 from itertools import count
 

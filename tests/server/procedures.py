@@ -1,7 +1,5 @@
 """Follow the procedures of the manual that came with a bundle, and check the site after each."""
 
-from __future__ import annotations
-
 import json
 import re
 import shutil

@@ -1,7 +1,5 @@
 """Play a month of a small state, and compare it with a slow model of the rules: `make simulate`."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A comparison of the system with the model, and the rule that it belongs to."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from types import MappingProxyType

@@ -1,7 +1,5 @@
 """Run the simulation's commands from the Makefile: `make demo` and `make simulate`."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable
 

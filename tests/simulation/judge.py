@@ -1,7 +1,5 @@
 """Compare the database at the end with the model. Each check names its rule and its differences."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from datetime import date, datetime

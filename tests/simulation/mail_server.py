@@ -1,7 +1,5 @@
 """The mail server of the simulated state. It delivers into a folder, unless the story says that a mailbox does not exist."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field

@@ -1,12 +1,10 @@
 """Send messages one at a time and read their replies, for steps that depend on what the system answers."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Coroutine
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
-from typing import Any, TypeVar
+from typing import Any
 
 from messages.answer import Answer
 from messages.history_report import HistoryAnswer, Proposal
@@ -18,9 +16,7 @@ from tests.simulation.stage import Stage
 from tests.simulation.story.cast import Cast, Person
 from tests.simulation.story.joining import Steps
 from tests.simulation.story.script import CHIEF, Script
-from workers.history_client import A, NotAnswered, ask_privately
-
-T = TypeVar("T")
+from workers.history_client import NotAnswered, ask_privately
 
 _STEP = timedelta(seconds=20)
 """The time between two messages. A request for patient data is too old after 30 seconds."""
@@ -91,7 +87,7 @@ class ErrandOffice:
         """Note that administrators must find this task on the next morning."""
         self.script.tasks.add((section, subject))
 
-    async def wait_for_reply(self, question: Coroutine[Any, Any, T]) -> T:
+    async def wait_for_reply[T](self, question: Coroutine[Any, Any, T]) -> T:
         """Advance the clock, send one message, and run the relay until its reply is here."""
         self.stage.clock.now += _STEP
         self.stage.senders.published += 1
@@ -110,7 +106,7 @@ class ErrandOffice:
             raise StepFailed(_describe(answer))
         return answer
 
-    async def _ask_privately(self, kind: type[Message], reply: type[A], fields: dict[str, Any]) -> A:
+    async def _ask_privately[A](self, kind: type[Message], reply: type[A], fields: dict[str, Any]) -> A:
         try:
             return await self.wait_for_reply(
                 ask_privately(self.stage.senders.publishers["portal"], kind, reply, **fields)

@@ -1,7 +1,5 @@
 """The site of a simulation: its own folder, virtual host and broker users. The last two are deleted at the end."""
 
-from __future__ import annotations
-
 import os
 import secrets
 import shutil

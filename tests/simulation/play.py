@@ -1,7 +1,5 @@
 """Play the month: the system and the model get the same messages at the same moments."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

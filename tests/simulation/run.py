@@ -1,7 +1,5 @@
 """Run a simulation from the first message to the checks."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os
@@ -175,7 +173,7 @@ async def _broker_folder(site: Settings) -> Path | None:
         return None
     try:
         nodes = json.loads(await management.ask("GET", "nodes"))
-    except (BrokerAway, Misconfigured):
+    except BrokerAway, Misconfigured:
         return None
     folder = Path(nodes[0]["db_dir"])
     return folder if await asyncio.to_thread(folder.is_dir) else None

@@ -1,7 +1,5 @@
 """Search everything that a simulation leaves for patient data and secrets (rules 27, 38 and 47)."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """The portal and the pharmacies' gateways: they publish the messages of the story, and read the emails."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Mapping
 from contextlib import AsyncExitStack, asynccontextmanager

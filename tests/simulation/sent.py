@@ -1,7 +1,5 @@
 """The messages of a story. The system and the model get the same list."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime

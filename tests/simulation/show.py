@@ -1,7 +1,5 @@
 """Tell what the month came to: for people on one screen of 100 columns, and as JSON with every day."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator
 from datetime import date

@@ -1,7 +1,5 @@
 """Play a small version of the accounts benchmark, because a month is too short for the events of a state's first two years."""
 
-from __future__ import annotations
-
 from contextlib import ExitStack
 
 from bench.warnings.accounts.state import ACCOUNTS_MIN, CHECKOUT, play_state

@@ -1,7 +1,5 @@
 """Provide a site for each story, on the RabbitMQ of the test run."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import AsyncExitStack, asynccontextmanager

@@ -1,7 +1,5 @@
 """Another system of the state. It listens to the events with its own queue."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import AsyncIterator, Mapping

@@ -1,7 +1,5 @@
 """Read emails as a mail program shows them, and find their links."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass, field
 from email.message import EmailMessage

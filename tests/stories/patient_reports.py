@@ -1,7 +1,5 @@
 """Request a patient report from a running site, and open it."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The people of the stories. Open their accounts when the story is about something else."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date

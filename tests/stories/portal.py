@@ -1,7 +1,5 @@
 """A portal or a gateway. It knows only the address of RabbitMQ and the workers' public key."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime

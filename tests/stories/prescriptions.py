@@ -1,7 +1,5 @@
 """A surgeon's prescriptions, and the pharmacy that reports them."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 from messages.dispensation import DispensationFileSubmitted

@@ -3,8 +3,6 @@
 A portal publishes messages, and people read their mailboxes. Each day, the sweeps run at noon.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Mapping
 from concurrent.futures import ThreadPoolExecutor

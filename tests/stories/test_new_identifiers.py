@@ -5,8 +5,6 @@ a new last name. The review still counts, the reminders come on time, and the re
 prescription for Jules, whom Kim never searched for, is listed as a missed review (rules 21, 51, 54, 55).
 """
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from pathlib import Path
 

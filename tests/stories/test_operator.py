@@ -6,8 +6,6 @@ dead letters, without personal data. She follows one message, and finds the addr
 one dead letter, and it fails again. Then she discards both. The audit trail names her (rules 27, 60, 61).
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -1,7 +1,5 @@
 """A pharmacy's record of 120 tablets is rejected, and Robin's report says so until it is corrected (rules 47, 93)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 from messages.dispensation import DispensationFileSubmitted

@@ -4,8 +4,6 @@ Kim has treated Robin for months, without a review. Nothing of that becomes an e
 is killed and started again. Kim's delegate Lee is invited, sets a password and sees the old fills. Max stays suspended.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

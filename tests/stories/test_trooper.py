@@ -6,8 +6,6 @@ reported to the administrators. With the number of an open case Jo gets the reco
 administrators read this every morning until they decide (rules 6, 8, 20, 24, 25).
 """
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 from messages.account import AccountDeactivated

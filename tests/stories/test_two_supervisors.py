@@ -6,8 +6,6 @@ act until Sam is back. After 180 days Sam must confirm the list of delegates. Sa
 7, 23, 56).
 """
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 from messages.account import AccountReinstated, AccountSuspended

@@ -5,8 +5,6 @@ time at which the queue was found empty. For example, the queue was last empty a
 11:50 PM is read at 12:30 AM. It counts as received on the earlier day. With the timestamp 9:00 PM, it would not.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -3,8 +3,6 @@
 The intake checks senders' timestamps against it. The database calls it a watermark.
 """
 
-from __future__ import annotations
-
 import asyncio
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Group the kinds of messages that the intake treats specially."""
 
-from __future__ import annotations
-
 from functools import cache
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Process the backlog of one queue until the process stops."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial

@@ -7,8 +7,6 @@ A message that waited in the broker is backdated, so that our delay does not mak
 stored too, because immediate processing would give it the current time.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Consume a queue of pharmacy submissions: empty it into the backlog, and process the backlog concurrently."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

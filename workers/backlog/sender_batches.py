@@ -4,8 +4,6 @@ A leased batch has one sender's oldest messages: either one large file, or as ma
 ``BATCH_BYTES_MAX``.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Callable
@@ -147,7 +145,7 @@ class SenderBatches:
                 self.large_job if _is_large(batch) else nullcontext(),
             ):
                 await self._process_with_retries(batch)
-        except (StoreAway, asyncio.CancelledError):
+        except StoreAway, asyncio.CancelledError:
             with suppress(StoreAway):
                 await store.write(lambda tx: backlog.release(tx, batch))
             raise

@@ -6,8 +6,6 @@ exchange of its own. ``INBOUND`` is the exchange that receives all messages, and
 them.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 
 from workers.broker.definitions import CANARY_KEY_PREFIX

@@ -8,8 +8,6 @@ alarm would block.
 ``CANARY_PREFIX`` begins the names that the workers' user may declare.
 """
 
-from __future__ import annotations
-
 import asyncio
 import re
 import secrets

@@ -1,7 +1,5 @@
 """Declare the planned topology on a broker: exchanges, queues and bindings over AMQP, and policies through the management API."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext

@@ -5,8 +5,6 @@ A newer broker also imports the overlays up to its version. The files contain no
 A broker that imports definitions creates no default user.
 """
 
-from __future__ import annotations
-
 import json
 import re
 import sys

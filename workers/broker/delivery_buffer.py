@@ -1,7 +1,5 @@
 """Buffer deliveries, and spill their bodies to disk above a memory limit. AMQP's prefetch limits only the number of messages."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import os

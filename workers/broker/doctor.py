@@ -4,8 +4,6 @@ The management API shows everything except ``rabbitmq.conf``. Without it, the ch
 and exchanges exist and whether a message arrives.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Build the findings of `pmp doctor`, which checks the broker. ``findings.toml`` has each check's severity, effect and remedy."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A message that it refuses or does not route never reaches the store, so no other
 to ``FailureTracker``, which raises an operator alert, or None, which clears it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Mapping

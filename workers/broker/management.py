@@ -1,11 +1,8 @@
 """A client for RabbitMQ's management API. ``BrokerAway`` means that it is temporarily unavailable."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping
 from dataclasses import dataclass, field
-from typing import TypeVar
 from urllib.parse import SplitResult, quote, unquote, urlsplit
 
 import httpx2
@@ -40,8 +37,6 @@ _DEFAULT_PORTS = {"http": 15672, "https": 15671}
 """RabbitMQ's own ports, which apply to a URL without a port."""
 _REASON_END_LENGTH = 250
 """A long reason repeats the rejected value between the error and its cause, so only its two ends are shown."""
-
-Kind = TypeVar("Kind", bound=State)
 
 
 class MayNotLook(Misconfigured):
@@ -192,10 +187,10 @@ class Management:
         path = f"policies/{quote(self.vhost, safe='')}/{quote(policy.name, safe='')}"
         await self.ask("PUT", path, body=policy.body(version))
 
-    async def _get_list(self, model: type[Kind], path: str) -> tuple[Kind, ...]:
+    async def _get_list[Kind: State](self, model: type[Kind], path: str) -> tuple[Kind, ...]:
         return _parse_response(TypeAdapter(tuple[model, ...]), await self.ask("GET", path))  # type: ignore[valid-type]
 
-    async def _get_list_if_permitted(self, model: type[Kind], path: str) -> tuple[Kind, ...] | None:
+    async def _get_list_if_permitted[Kind: State](self, model: type[Kind], path: str) -> tuple[Kind, ...] | None:
         try:
             return await self._get_list(model, path)
         except MayNotLook:
@@ -313,10 +308,7 @@ def _parse_reason(response: bytes) -> str:
     return f"{text[:_REASON_END_LENGTH]} … {text[-_REASON_END_LENGTH:]}"
 
 
-T = TypeVar("T")
-
-
-def _parse_response(adapter: TypeAdapter[T], response: bytes) -> T:
+def _parse_response[T](adapter: TypeAdapter[T], response: bytes) -> T:
     try:
         return adapter.validate_json(response)
     except ValidationError as error:

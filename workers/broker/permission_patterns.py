@@ -4,8 +4,6 @@ A pattern that cannot be both exact and short enough errs on the safe side. It m
 check the exact list. It never allows more queues, because only RabbitMQ protects those.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Collection, Iterable

@@ -1,7 +1,5 @@
 """Ask RabbitMQ whether a user may publish a kind, without leaving a message."""
 
-from __future__ import annotations
-
 import asyncio
 from typing import Final
 

@@ -3,8 +3,6 @@
 The parameter ``seconds`` is the timeout of each request.
 """
 
-from __future__ import annotations
-
 import asyncio
 import secrets
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Count the messages in the broker's queues."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from typing import TYPE_CHECKING

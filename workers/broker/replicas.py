@@ -1,7 +1,5 @@
 """Check regularly that the cluster's nodes are running, and that the queues and the journal have their replicas on them."""
 
-from __future__ import annotations
-
 from handlers.operations.alert_keys import AlertKey
 from messages.errors import PmpError
 from workers.broker.comparison import missing_replicas

@@ -4,8 +4,6 @@ RabbitMQ sends a message to pmp.unrouted only if no queue at all gets it. The jo
 so on a site with a journal such a message counts as routed, and only `pmp recover` brings it back.
 """
 
-from __future__ import annotations
-
 from collections.abc import Set
 from dataclasses import replace
 from typing import Final

@@ -3,8 +3,6 @@
 Many networks drop the packets for a machine that is off. Each attempt to connect to it then lasts until its timeout.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager

@@ -5,8 +5,6 @@ priority. A queue's *statistics* (its message counts and its effective policy) l
 They can be turned off.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -10,8 +10,6 @@ Every queue is a quorum queue. The type is its only argument, because nobody can
 any time. Every queue has its own complete policy, because RabbitMQ applies only the matching policy with the highest priority.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, replace

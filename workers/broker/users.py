@@ -1,7 +1,5 @@
 """Create and delete RabbitMQ's users through its management API."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import secrets

@@ -4,8 +4,6 @@ A wake-up signal carries no data and may be lost. The outbox alone decides what 
 second.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from contextlib import suppress
@@ -38,7 +36,7 @@ async def publish_wake_signals(amqp_url: str, has_new_work: asyncio.Event) -> No
                         b"", exchange=_EXCHANGE, routing_key=_ROUTING_KEY, timeout=_PUBLISH_SECONDS
                     )
                 await asyncio.sleep(_SIGNAL_INTERVAL_SECONDS)
-            except (BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError):
+            except BrokerAway, Misconfigured, AMQPError, OSError, RuntimeError:
                 # The relays report an outage themselves.
                 await publishing.close()
                 await asyncio.sleep(_RETRY_SECONDS)

@@ -1,7 +1,5 @@
 """What every consumer has: its limits, its controls for stopping and pausing, and the state that the health checks read."""
 
-from __future__ import annotations
-
 import asyncio
 from abc import ABC, abstractmethod
 from collections.abc import Callable, Iterable, Mapping

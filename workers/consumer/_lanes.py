@@ -7,8 +7,6 @@ example, while a large list is computed in a slow lane, the main lane answers th
 While the store is unavailable, a lane retries its batch and takes no other. It keeps that batch even if the channel closes.
 """
 
-from __future__ import annotations
-
 import asyncio
 import threading
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,8 +3,6 @@
 For example, two workers write heartbeats, but RabbitMQ counts three consumers of a queue in three checks in a row.
 """
 
-from __future__ import annotations
-
 from collections import deque
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

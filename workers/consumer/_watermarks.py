@@ -7,8 +7,6 @@ another worker has not acknowledged, so no job may wait for a shared queue. In s
 that quick ones have overtaken.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Callable

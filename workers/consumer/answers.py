@@ -1,7 +1,5 @@
 """Serialize the reply to a message as JSON. The sender gets it if it has set ``reply_to``."""
 
-from __future__ import annotations
-
 from typing import Final, Literal
 
 from pydantic_core import to_json

@@ -1,7 +1,5 @@
 """Build a message's entry for the audit trail: the sender, the acting person, the record and the changed fields (rule 60)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.patients.lookup import derive_patient_key

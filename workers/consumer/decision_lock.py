@@ -5,8 +5,6 @@ sanction finds no account to suspend. Row locks cannot prevent that, so these me
 statement. Sign-ins, searches and submissions never take it, and neither does any message that shares a queue with them.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from contextlib import asynccontextmanager

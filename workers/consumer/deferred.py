@@ -1,7 +1,5 @@
 """Process deferred messages when they are due. They wait in the store for a retry, a prerequisite or an operator's replay."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from contextlib import AbstractAsyncContextManager, AbstractContextManager, nullcontext
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The interface that the main path needs from the journal. ``workers.recovery.change_records`` implements it."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from store.contract import Transaction

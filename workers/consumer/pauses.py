@@ -1,7 +1,5 @@
 """Apply operators' pauses. A *part* is a component that can be paused: a queue, or a service such as sending email."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from typing import Final

@@ -4,8 +4,6 @@ An *attempt* is a group of messages that share one transaction. If it fails, eac
 bad one does not block the others.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence
@@ -13,7 +11,7 @@ from concurrent.futures import Executor
 from dataclasses import dataclass, field, replace
 from datetime import datetime
 from functools import partial
-from typing import NamedTuple, TypeVar, TypeVarTuple
+from typing import NamedTuple
 
 import structlog
 
@@ -47,8 +45,6 @@ from workers.consumer.unrecorded import handle_unrecorded, split_unrecorded
 from workers.infrastructure import metrics
 from workers.infrastructure.failure_log import FailureLog
 
-Arguments = TypeVarTuple("Arguments")
-Result = TypeVar("Result")
 log = structlog.get_logger("pmp.process")
 
 _UNPACKED_BYTES_MAX = 128 * 1024
@@ -273,7 +269,9 @@ class Processor:
             envelope = await self._in_thread(encrypt_dead_letter, envelope, decision.reason, self.programme)
         return PreparedMessage(envelope, decision=decision)
 
-    def _in_thread(self, function: Callable[[*Arguments], Result], *arguments: *Arguments) -> Awaitable[Result]:
+    def _in_thread[*Arguments, Result](
+        self, function: Callable[[*Arguments], Result], *arguments: *Arguments
+    ) -> Awaitable[Result]:
         return asyncio.get_running_loop().run_in_executor(self.threads, function, *arguments)
 
 

@@ -5,8 +5,6 @@ or if the broker does not count deliveries, a message is suspect. Its attempts a
 letter if it keeps crashing the process. The messages of a batch that timed out are also retried one by one.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager, nullcontext
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The reply step: after a commit, send the replies that bypass the outbox table, and log the outcomes."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import Counter
 from collections.abc import Awaitable, Callable, Iterator, Mapping

@@ -1,7 +1,5 @@
 """Store the length and the watermark of each queue that this process is responsible for."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -9,8 +9,6 @@ seconds of the deletion, or of the partition's end. Until then, RabbitMQ prefers
 priority, as long as that reader's prefetch has room.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable
@@ -136,7 +134,7 @@ class SingleReader:
                 try:
                     if self.lock.own_name is not None:
                         await count_queue(channel, self.lock.own_name, self.watch_seconds)
-                except (ChannelNotFoundEntity, ChannelLockedResource):
+                except ChannelNotFoundEntity, ChannelLockedResource:
                     return
                 report(await count_queue(channel, self.lock.queue, self.watch_seconds))
 
@@ -145,6 +143,6 @@ class SingleReader:
         try:
             async with asyncio.timeout(_PROBE_SECONDS):
                 pauses = await self.store.read(paused.pauses)
-        except (StoreAway, TimeoutError):
+        except StoreAway, TimeoutError:
             return "unreachable"
         return "paused" if any(pause.part == self.lock.queue for pause in pauses) else "ready"

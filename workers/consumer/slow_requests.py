@@ -1,7 +1,5 @@
 """Recognize the office's reports, which can take seconds, and share their queues with clinicians' searches and lists."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.registry import handlers

@@ -18,8 +18,6 @@ JournalCopy        yes           yes                 ``is_overtaken`` if its pla
 =================  ============  ==================  ================================================================
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -4,8 +4,6 @@ AMQP reveals neither the age of a message nor what is unacknowledged, so each co
 by counting the periodic checks, so a clock that jumps raises no alert.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from typing import Final, Protocol

@@ -1,7 +1,5 @@
 """Count a timeout of the database as a failure of the message that ran alone."""
 
-from __future__ import annotations
-
 import structlog
 
 from messages.errors import StoreTooSlow

@@ -5,8 +5,6 @@ messages a minute ago, and is now reported as empty. Nobody has read it since, s
 was purged, its length stays unknown until it is read again.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from typing import Final

@@ -3,8 +3,6 @@
 It does no harm if such a message is handled twice or loses its reply. Only one that fails takes the usual path.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 

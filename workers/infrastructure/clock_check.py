@@ -1,7 +1,5 @@
 """Detect that this machine's clock is wrong, and release the work that a wrong clock has postponed."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """Check whether a folder's disk is full or nearly full."""
 
-from __future__ import annotations
-
 import errno
 import os
 import tempfile

@@ -4,8 +4,6 @@ A line has no error text or field name, because both can repeat what the sender 
 exception is the text of a ``Conflict``, which names only the constraint.
 """
 
-from __future__ import annotations
-
 import asyncio
 import shlex
 from collections import Counter

@@ -1,7 +1,5 @@
 """Check a folder's permissions without creating it."""
 
-from __future__ import annotations
-
 import os
 from pathlib import Path
 

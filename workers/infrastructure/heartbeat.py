@@ -3,8 +3,6 @@
 The operator console and the operator alerts read these heartbeats. A worker's heartbeat also extends the queues' history.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress

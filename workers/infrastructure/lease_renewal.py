@@ -1,7 +1,5 @@
 """Keep a lease while its work runs. Otherwise another worker would take the work, and count that as a crash."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager

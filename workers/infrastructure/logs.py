@@ -1,7 +1,5 @@
 """Configure logging. Only fields on an allowlist are written, so that no value from a message can reach the log."""
 
-from __future__ import annotations
-
 import logging
 import re
 import sys

@@ -3,8 +3,6 @@
 A label is never a sender, an address, an ID or a cause: they could be personal, and their number has no limit.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from datetime import datetime

@@ -3,8 +3,6 @@
 A transaction never waits for a second connection, so a full pool only makes the next transaction wait.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 
 _POOL_MAX = 10

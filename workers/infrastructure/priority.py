@@ -1,7 +1,5 @@
 """Lower this process's CPU priority, and measure how long it has waited for a CPU."""
 
-from __future__ import annotations
-
 import os
 import threading
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Start a process, wait for its database (the store), and exit when a handler is stuck."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import os

@@ -1,7 +1,5 @@
 """Retry a call with exponential backoff while a service is unavailable."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from tenacity import AsyncRetrying, RetryCallState, retry_if_exception, wait_exponential

@@ -5,8 +5,6 @@ failures are stored in the database, where they become operator alerts. A ``Tran
 broker, is only logged and retried.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Coroutine
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Turn the signals that ask a process to stop into an asyncio event."""
 
-from __future__ import annotations
-
 import asyncio
 import signal
 from collections.abc import Iterator

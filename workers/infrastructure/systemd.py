@@ -1,7 +1,5 @@
 """Tell systemd that this process is ready, and then that it still works (sd_notify(3)). Without systemd, do nothing."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import socket

@@ -1,7 +1,5 @@
 """Open temporary files, and explain a system that has no folder for them, such as a container with a read-only root."""
 
-from __future__ import annotations
-
 import os
 import tempfile
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Serve `/live`, `/ready` and `/metrics` to monitoring systems. Every process does so, whatever its roles."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping
 
@@ -108,7 +106,7 @@ async def _load_snapshot(snapshots: SnapshotCache | None) -> Snapshot | None:
         return None
     try:
         return await asyncio.wait_for(snapshots.latest(), _PATIENCE_SECONDS)
-    except (PmpError, TimeoutError):
+    except PmpError, TimeoutError:
         return None
 
 

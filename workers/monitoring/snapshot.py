@@ -1,7 +1,5 @@
 """Cache a snapshot of the database's state and of the operator alerts, which the console and the metrics share."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Awaitable, Callable, Sequence

@@ -3,11 +3,9 @@
 A key passes if it opens any of them, so that one damaged item is not blamed on it. It also passes if there are none.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from handlers.history.disclosure.copies import open_copy
 from handlers.registration.document_files import open_part
@@ -23,7 +21,6 @@ from workers.settings import Settings
 FIRST_AUDIT_KEY_ID: Final = ""
 """The ID of ``PMP_AUDIT_KEY``. A trail that was begun without any key has this ID too."""
 _SAMPLE_SIZE: Final = 3
-_Item = TypeVar("_Item")
 
 
 async def opens_reports(tx: Transaction, settings: Settings, report_key_id: str) -> bool:
@@ -67,15 +64,15 @@ async def began_without_key(tx: Transaction) -> bool:
     return await verifies_trail(tx, FIRST_AUDIT_KEY_ID, key=b"")
 
 
-def _passes(open_item: Callable[[_Item], object], sample: Sequence[_Item]) -> bool:
+def _passes[Item](open_item: Callable[[Item], object], sample: Sequence[Item]) -> bool:
     results = [can_open(open_item, item) for item in sample]
     return any(results) or not results
 
 
-def can_open(open_item: Callable[[_Item], object], item: _Item) -> bool:
+def can_open[Item](open_item: Callable[[Item], object], item: Item) -> bool:
     """Return whether this function decrypts the item."""
     try:
         open_item(item)
-    except (Misconfigured, ValueError):
+    except Misconfigured, ValueError:
         return False
     return True

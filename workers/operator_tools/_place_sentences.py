@@ -1,7 +1,5 @@
 """Put the states of the places into sentences, such as "Sending is behind: 12 emails waiting for up to 4 min"."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

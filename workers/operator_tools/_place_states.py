@@ -3,8 +3,6 @@
 The workers sample each queue's length and wait, and store the sample. RabbitMQ's own counts fill in where those are late.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

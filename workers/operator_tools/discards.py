@@ -1,7 +1,5 @@
 """Discard dead letters, and give each sender a final answer in the same transaction."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, field

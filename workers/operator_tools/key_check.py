@@ -5,8 +5,6 @@ operator alert ``key_unusable``. Senders seal (encrypt) passwords to the site's 
 private keys, counts for each sender the secrets that it could not open.
 """
 
-from __future__ import annotations
-
 import socket
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field

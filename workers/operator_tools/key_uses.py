@@ -9,8 +9,6 @@ There are three kinds of keys, each in its own setting:
 - Audit keys authenticate the entries of the audit trail. The first one has its own setting and an empty ID.
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable, Mapping

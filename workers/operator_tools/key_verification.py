@@ -1,7 +1,5 @@
 """Decrypt every stored patient report, registration document and MFA seed, for `pmp prove` (rules 38, 62, 112)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import datetime, timedelta
 from functools import partial

@@ -3,8 +3,6 @@
 The filter ``before`` is the paging cursor: the sequence number of a message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import UTC, datetime, tzinfo
 from typing import Final

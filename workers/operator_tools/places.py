@@ -3,8 +3,6 @@
 The console, `pmp status` and the metrics all show this assessment of the snapshot.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 

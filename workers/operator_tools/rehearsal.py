@@ -4,8 +4,6 @@ This dry run shows an operator whether a repair works. As in a real replay, the 
 (one that waits in the database for a retry), and is handled as such.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import time

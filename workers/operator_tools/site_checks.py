@@ -5,11 +5,8 @@ its text. A check whose name ends in ``unseen`` could not be made. Large modules
 """
 # ruff: noqa: PLC0415
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from pathlib import Path
-from typing import TypeVar
 
 from handlers.program.roles import MissingRole, load_roles
 from handlers.program.roles_in_use import refuse_missing_roles
@@ -25,8 +22,6 @@ from workers.settings import Settings
 from workers.settings.descriptions import describe_settings
 from workers.settings.sources import warn_of_unknown_variables
 from workers.settings.warnings import list_ineffective_settings
-
-T = TypeVar("T")
 
 
 async def examine_configuration(settings: Settings) -> list[Finding]:
@@ -106,7 +101,7 @@ def _examine_configured_users(settings: Settings, broker_users: Collection[str])
     return [finding("logins.unconfigured", "logins", names=", ".join(missing))] if missing else []
 
 
-async def _read_if_created(settings: Settings, unit: Callable[[Transaction], Awaitable[T]]) -> T | None:
+async def _read_if_created[T](settings: Settings, unit: Callable[[Transaction], Awaitable[T]]) -> T | None:
     """Read from a database of this release. Return None if it does not exist or has no tables yet."""
     if not _database_exists(settings):
         return None

@@ -4,8 +4,6 @@ The console and `pmp mail` share this. A bounce's status is an enhanced SMTP sta
 status does not prove that the mailbox is gone.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Mapping
 from datetime import tzinfo

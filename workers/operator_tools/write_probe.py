@@ -4,8 +4,6 @@ Operator alerts (``OperatorAlert``) are stored in the database. If it accepts no
 about that, so whoever displays the alerts must try a write.
 """
 
-from __future__ import annotations
-
 import asyncio
 from contextlib import suppress
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Run the steps that find and merge duplicate patients. ``projection.py`` decides when they get a turn."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from datetime import datetime

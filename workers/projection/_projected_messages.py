@@ -4,8 +4,6 @@ The messages of one step are read into memory as a ``Backlog``, which yields the
 The cursor moves last. So after a crash the step is repeated, and may find some of its records stored already.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial

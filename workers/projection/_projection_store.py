@@ -5,13 +5,11 @@ to 8 would lose 7. So a ``Horizon``, the newest number together with the transac
 the *safe position* only when those transactions have ended.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import partial
-from typing import Protocol, TypeVar
+from typing import Protocol
 
 from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
@@ -20,8 +18,6 @@ from store.engines.server import require_server
 from store.reviews import projection_progress
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.spans import Position
-
-_T = TypeVar("_T")
 
 
 class _Settings(Protocol):
@@ -76,7 +72,7 @@ class ProjectionStore:
         if not horizon.writers:
             self.safe_seq = max(self.safe_seq, horizon.seq)
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Read from a snapshot. That needs no lease."""
         return await self._settings.store.read(unit)
 

@@ -4,8 +4,6 @@ A ``RecountMark`` says that a patient is stale. Today's patients are marked beca
 Then come those of an import, and last those whom the catch-up has listed, for example because a threshold has changed.
 """
 
-from __future__ import annotations
-
 import time
 from collections.abc import Sequence
 from dataclasses import dataclass

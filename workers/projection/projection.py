@@ -15,8 +15,6 @@ Reading and computing use a snapshot that no writer waits for. Then a short tran
 at any moment, because a repeated step gives the same result.
 """
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Callable, Sequence

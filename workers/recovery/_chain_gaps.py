@@ -1,7 +1,5 @@
 """Collect the signs that the journal cannot bring a backup fully up to date, and describe them for the operator."""
 
-from __future__ import annotations
-
 from collections import deque
 from dataclasses import dataclass, field
 from datetime import datetime, tzinfo

@@ -1,7 +1,5 @@
 """Tell apart the entries of the journal: copies of senders' messages, change records, and empty markers."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from workers.broker.delivery_buffer import Delivered

@@ -4,8 +4,6 @@ A stream never ends, so the reader first appends an end marker, and stops when t
 which finish with a batch before it is acknowledged.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import aclosing, suppress

@@ -1,7 +1,5 @@
 """Keep the change records that follow a backup in a temporary file, still encrypted. They may not fit in memory."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import IO, NamedTuple

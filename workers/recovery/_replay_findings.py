@@ -1,7 +1,5 @@
 """Tell the operator what a replay of the journal has decided again, and what it has left to do."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Write the rows of change records into a restored backup, and move its head past them."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator
 from dataclasses import replace
 from datetime import datetime

@@ -3,8 +3,6 @@
 The *head* is the database's pointer to its newest record. Sealing locks it, so all processes extend one chain.
 """
 
-from __future__ import annotations
-
 import secrets
 import zlib
 from collections.abc import Callable, Mapping

@@ -5,14 +5,11 @@ changed rows. After the commit it calls ``publish``, and replies only when Rabbi
 crashes in between, the record is still in the database, and the next ``flush`` of any process publishes it.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TypeVar
 
 import structlog
 
@@ -26,7 +23,6 @@ from workers.recovery._sealing import RecordSealer, WriterPosition, add_first_re
 from workers.recovery.journal_publisher import JOURNAL_PROBE, NumberedBox
 
 log = structlog.get_logger("pmp.journal")
-T = TypeVar("T")
 
 _DELETE_AT_ONCE_BYTES = 256 * 1024
 """Confirmed records up to this size are deleted by the next change or poll, which saves a commit before the reply."""
@@ -227,7 +223,7 @@ class JournaledStore:
 
     writer: ChangeRecordWriter
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
 
         async def write_and_seal(tx: Transaction) -> tuple[T, EncryptedChangeRecords | None]:
@@ -241,7 +237,7 @@ class JournaledStore:
             await self.writer.publish(sealed)
         return result
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
         return await self.writer.store.read(unit)
 

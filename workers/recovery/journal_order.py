@@ -4,8 +4,6 @@ Timestamps cannot do that alone. They are optional, have whole seconds, and come
 times are those of processing, which can be long after a message was sent.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass, field

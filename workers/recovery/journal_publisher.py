@@ -1,7 +1,5 @@
 """Publish change records to the journal."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from functools import partial
 from typing import Final, Self

@@ -4,8 +4,6 @@ For example, a queue's binding is missing when a reinstatement is published, so 
 revoked. `pmp recover` replays the reinstatement, which is rejected because the revocation follows it in the journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta

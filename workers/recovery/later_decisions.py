@@ -8,8 +8,6 @@ Later work may also have written nothing, because the lost message was missing. 
 if its approval was lost. So the records that later messages name are compared too.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field
 from itertools import chain

@@ -4,8 +4,6 @@ Either side may be the older one. The database knows every password that it has 
 if it has one of those. A password that the database has never seen is newer, or was set by hand.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import Literal

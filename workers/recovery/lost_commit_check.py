@@ -3,8 +3,6 @@
 The check reads the journal itself, because the process that made a lost commit may have ended with the old server.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from contextlib import aclosing
 from functools import partial

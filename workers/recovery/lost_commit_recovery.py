@@ -9,8 +9,6 @@ For example, a failover loses a pharmacy's file and an account's reinstatement, 
 processed again. The reinstatement would undo the revocation, so it becomes a dead letter for an operator.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -3,8 +3,6 @@
 Findings are part of an alert, so they name people only by their account IDs.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 

@@ -1,7 +1,5 @@
 """Find out from the change records of lost commits which messages, operator actions and withdrawals they had."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Mapping

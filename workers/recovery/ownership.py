@@ -7,8 +7,6 @@ mark. A database ``is_created`` if it has no ID and was created only because non
 received a message.
 """
 
-from __future__ import annotations
-
 from contextlib import aclosing, suppress
 from dataclasses import dataclass
 from datetime import datetime
@@ -86,7 +84,7 @@ class Ownership:
             await self.claim()
         except MarkRefused:
             raise
-        except (BrokerAway, Misconfigured):
+        except BrokerAway, Misconfigured:
             if (await self._store.read(identity.get)).is_created:
                 raise
 

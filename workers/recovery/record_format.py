@@ -6,8 +6,6 @@ names that record. So the records form a chain, a backup knows its position in t
 A large set of changes spans several records, which are restored together or not at all.
 """
 
-from __future__ import annotations
-
 import hmac
 import json
 import zlib

@@ -7,8 +7,6 @@ When in doubt, these functions name too much: a false match costs an operator a 
 Nothing here lists message types, and a table that is not mentioned counts, so new types and tables are covered.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Iterator
 from functools import cache, lru_cache

@@ -1,7 +1,5 @@
 """Find out what repeating a lost message would do, by processing it in a transaction that is rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass, field
 

@@ -3,8 +3,6 @@
 Each function leaves alone what is gone already, because the lost message itself may have been repeated.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import date

@@ -7,8 +7,6 @@ For example, the rows show that the account "a1" was revoked. The access ``("acc
 later row reinstates the account, the access moves to ``decided``, and nothing is left to withdraw.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ An email is *handed over* just before the final SMTP step, so that after a crash
 the batch ends, each notice is either *settled*, which stores its result, or *released*, which makes it due again.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Iterable
 from contextlib import suppress
@@ -56,7 +54,7 @@ class BatchSender:
         try:
             failures = await asyncio.gather(self._run_senders(), self._yield_to_urgent(), return_exceptions=True)
             await self.results.judge_addresses(self.batch)
-        except (asyncio.CancelledError, Exception):
+        except asyncio.CancelledError, Exception:
             with suppress(Transient):
                 await self._close(renewing)
             raise

@@ -1,7 +1,5 @@
 """Produce the text of an email at the moment of sending, from its notices and, for a reminder, from today's data."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime

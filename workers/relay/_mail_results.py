@@ -7,8 +7,6 @@ If the mail server does not accept an email, the cause is one of three:
 * This email alone, as with "552 Message too large". ``RetryRules`` decides whether it is tried again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Pause the replies to a queue that is full, so that they do not crowd out the replies to other queues."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Callable, Collection, Sequence
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ A *recheck* is another attempt at a rejected address (``rejections.py``). Only t
 ``keep_recheck`` carries that mark into the new reply whenever an attempt has said nothing about the address.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta

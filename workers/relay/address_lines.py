@@ -3,16 +3,13 @@
 The emails to one address form a *line*. An urgent email has its place in the line too, but it starts without waiting.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
-from typing import TypeAlias
 
 from messages.message import normalize_address
 from store.messaging.outbox import LeasedMessage
 
-Email: TypeAlias = Sequence[LeasedMessage]
+type Email = Sequence[LeasedMessage]
 """The notices that are sent as one email, oldest first."""
 
 

@@ -4,8 +4,6 @@ A *mark* is committed just before an email's final SMTP step, so that after a cr
 *settle* an email is to store its result. Emails are identified by their row numbers in the outbox (``no``).
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable, Iterable
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Detect emails in the outbox whose secret link has expired before they could be sent (rules 13, 22, 36)."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Track one batch of leased emails while the relay sends it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections import deque
 from collections.abc import Collection, Sequence

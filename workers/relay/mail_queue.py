@@ -3,8 +3,6 @@
 ``handlers/operations/mail_quota.py`` defines these classes and their shares of the daily quota.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 from collections import defaultdict

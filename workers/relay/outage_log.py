@@ -1,7 +1,5 @@
 """Log when the mail server becomes unavailable and when it is back, instead of each attempt."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 
 import structlog

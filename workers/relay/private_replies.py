@@ -1,7 +1,5 @@
 """Send replies with personal data, right after the commit. We never store them, and RabbitMQ keeps them only in memory."""
 
-from __future__ import annotations
-
 from urllib.parse import unquote, urlsplit
 
 import aio_pika

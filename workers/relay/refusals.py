@@ -12,8 +12,6 @@ is site-wide, and A and B become due again. An email that keeps being refused wh
 blamed after all, unless a permanent refusal may be a quota.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -6,8 +6,6 @@ is stored as a bounce and suppresses the address. If the server accepts a rechec
 three, the email is undeliverable, and still counts as only one bounce.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import datetime, timedelta

@@ -4,8 +4,6 @@ This works like TCP congestion control. The *window* is the current limit on con
 and slowly beyond it, and it shrinks at a refusal. During a *backoff*, nothing is sent.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass, field

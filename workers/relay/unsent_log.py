@@ -1,7 +1,5 @@
 """Warn about the emails that were not sent, with the cause and the next step."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from typing import NamedTuple
 

@@ -4,8 +4,6 @@ If a chore fails, the others still run. After the sweep's backoff all run again,
 If the process stops, the next day does the rest. After a failure, the next process does, which resolves the alert.
 """
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import dataclass
 from datetime import date

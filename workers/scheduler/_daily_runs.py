@@ -4,8 +4,6 @@ Only the last step claims the date. For example, machines A and B both begin Mon
 duplicate emails the outbox drops. A commits its last step. B's next step finds the date claimed, and B's run ends there.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

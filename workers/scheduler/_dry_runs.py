@@ -1,7 +1,5 @@
 """Find out what a sweep would send on a date. Each step is really executed, and then rolled back."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, time
 from functools import partial

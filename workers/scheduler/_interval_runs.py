@@ -4,8 +4,6 @@ An interval is known by its start, the *slot*. For example, a sweep that runs ev
 the last step of a run claims the slot, so a run that crashes leaves it free for the next poll of any machine.
 """
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 from functools import partial
 

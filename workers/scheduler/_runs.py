@@ -1,12 +1,10 @@
 """What the runs of all types of sweep share: planning and writing their steps, auditing them, and recording their success."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime, timedelta
-from typing import Final, TypeVar
+from typing import Final
 
 from handlers.context import Context, ProgramSettings
 from handlers.operations.alert_keys import name_job_component
@@ -20,7 +18,6 @@ from store.operations.audit import AuditEntry
 from store.operations.recording import Recording, email_changes
 from workers.scheduler.steps import Step
 
-_T = TypeVar("_T")
 _REPORT_EVERY: Final = timedelta(seconds=30)
 """Most runs end sooner, and so write nothing."""
 
@@ -112,12 +109,12 @@ class ProgressStore:
         self._reported_at = clock()
         self._has_begun = False
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.write``."""
         await self._report_if_due()
         return await self._store.write(unit)
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Implement ``Store.read``."""
         await self._report_if_due()
         return await self._store.read(unit)

@@ -4,8 +4,6 @@ Schedulers run the job too. Whoever claims a minute's slot first does that run, 
 being sent twice.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field, replace
 
 from handlers.operations.sweeps import operators_on_call, report_wrong_clock

@@ -5,8 +5,6 @@ change is then written in a transaction of its own, so only the seventh person i
 recorded as complete. It raises the error instead, so that the scheduler retries it and an operator is alerted.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, replace
 

@@ -5,8 +5,6 @@ A night is done only when the check has stored its result. If it is interrupted,
 The log and the table of scheduled job runs (``sweep_runs``) call this check "proof".
 """
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """Run a scheduled job's (sweep's) reads outside the write transaction, and split its writes into steps of bounded size."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Describe the settings for `pmp settings` and the docs: their values, sources and meanings, without secrets."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Mapping, Sequence

@@ -1,7 +1,5 @@
 """The settings of an electronic health record system (EHR) that launches the portal from a patient's chart (SMART on FHIR)."""
 
-from __future__ import annotations
-
 import re
 from typing import Annotated, Final
 

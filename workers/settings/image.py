@@ -4,8 +4,6 @@ Up to 0.10.0, the image used the database in its volume whatever the file said. 
 although the file names another database, and following the file would abandon that data.
 """
 
-from __future__ import annotations
-
 import os
 import shlex
 from collections.abc import Mapping

@@ -3,8 +3,6 @@
 A line belongs to the last ``[table]`` heading above it, so a setting that is added at the wrong place changes its meaning.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from typing import TYPE_CHECKING, Any, Final, TypeGuard, get_args, get_origin
 

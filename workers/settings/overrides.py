@@ -1,7 +1,5 @@
 """Warn about values of the settings file that are not in use. The warnings name no value, because it may be a secret."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from operator import attrgetter
 from typing import Any

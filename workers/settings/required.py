@@ -1,7 +1,5 @@
 """Check the settings without which a site would look healthy, but lose its emails or leave its data unprotected."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from messages.errors import Misconfigured

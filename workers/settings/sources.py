@@ -1,7 +1,5 @@
 """Find where settings come from: the environment, the file or the default. Also find variables that are not settings."""
 
-from __future__ import annotations
-
 import difflib
 import json
 import os

@@ -4,8 +4,6 @@ A connection to another machine must be encrypted. The server must prove its nam
 Only the hosts in PMP_UNVERIFIED_HOSTS are exempt.
 """
 
-from __future__ import annotations
-
 import os
 import ssl
 from collections.abc import Collection, Iterable, Mapping

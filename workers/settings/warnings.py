@@ -1,7 +1,5 @@
 """Warn about settings that are allowed but probably wrong. They appear at the start and in ``pmp settings``."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import suppress
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The settings of the servers: the operators' console, the HTTP API (``entrance``), the portal, SFTP and monitoring."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from typing import Literal

@@ -1,7 +1,5 @@
 """Keep a starting service from migrating the database under the running processes of an older release."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Callable
 from datetime import datetime

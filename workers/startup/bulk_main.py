@@ -4,8 +4,6 @@
 to standard output.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import os

@@ -4,8 +4,6 @@ The child reads its settings from standard input, and ends at once when that pip
 standard output it reports what the parent's health and metrics need. Both share standard error for the log.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

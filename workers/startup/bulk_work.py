@@ -5,13 +5,10 @@ messages that were set aside in the database. For the scheduler role, it is the 
 the treatments projection, which derives patients' treatments and clinical alerts from the dispensation records.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
-from typing import TypeVar
 
 from store.contract import Store, Transaction
 from store.engines.long_reads import long_reads
@@ -23,8 +20,6 @@ from workers.projection.projection import TreatmentsProjection
 from workers.scheduler.nightly_integrity_check import NightlyIntegrityCheck
 from workers.startup.consumers import BULK_QUEUES, RECORDS_QUEUE, ConsumerBuilder
 from workers.startup.process import THREADS, Process
-
-_T = TypeVar("_T")
 
 
 class BulkWork:
@@ -115,11 +110,11 @@ class _LockedStore:
     store: Store
     lock: asyncio.Lock
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         async with self.lock:
             return await self.store.write(unit)
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         async with self.lock:
             return await self.store.read(unit)
 

@@ -1,7 +1,5 @@
 """Start the periodic health checks of a process. A check that finds a problem raises an operator alert."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from datetime import timedelta
 from functools import partial

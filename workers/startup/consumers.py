@@ -4,8 +4,6 @@ Interactive consumers handle messages for which a user waits. Bulk consumers han
 are queued fairly by sender: they are first moved to a backlog table, from which each sender gets a batch in rotation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from contextlib import AbstractAsyncContextManager, nullcontext
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Check regularly that the folders into which a process writes have space."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Collection
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Let the service loops of an idle process rest: one query a second replaces their separate polls."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from dataclasses import dataclass, field
 

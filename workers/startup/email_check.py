@@ -1,7 +1,5 @@
 """Check at startup that this installation can render and save emails, so that a relay that could send none is never ready."""
 
-from __future__ import annotations
-
 from messages.errors import Misconfigured
 from notifier.render import Renderer
 from workers.factory import build_renderer

@@ -1,7 +1,5 @@
 """Tell a child process that hangs from one that is only short of CPU."""
 
-from __future__ import annotations
-
 import time
 from contextlib import suppress
 from pathlib import Path

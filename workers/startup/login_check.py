@@ -1,7 +1,5 @@
 """Find out whether this process could still connect. Open connections outlive a changed password, often for days."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Measure suspensions, emails and the Dashboard for a state's imported accounts, from go-live through two years."""
 
-from __future__ import annotations
-
 import argparse
 from contextlib import ExitStack
 from pathlib import Path

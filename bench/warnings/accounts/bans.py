@@ -3,8 +3,6 @@
 One year's bans arrive together after the last day, so that they do not disturb the other measures. The rates are assumed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from random import Random

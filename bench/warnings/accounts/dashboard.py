@@ -1,7 +1,5 @@
 """Compare the Dashboard's CPU time with another version's, before and after a license list with 100 new sanctions."""
 
-from __future__ import annotations
-
 import argparse
 import os
 import tempfile
@@ -68,7 +66,7 @@ def main() -> None:
         with ProcessPoolExecutor(2) as pool:
             ours, theirs = pool.map(_measure, versions, [arguments.accounts] * 2, pipes, reversed(pipes))
     for moment, seconds in ours.items():
-        ratio = median(map(truediv, seconds, theirs[moment]))
+        ratio = median(map(truediv, seconds, theirs[moment], strict=True))
         print(f"{moment}: {median(seconds) * 1000:.1f} ms, or {ratio:.2f} times the other version's")
 
 

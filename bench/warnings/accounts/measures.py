@@ -1,7 +1,5 @@
 """Compare what users and administrators saw with what the story says about them."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Mapping
 from datetime import date

@@ -4,8 +4,6 @@ This file also runs on the code of 0.6.0, so it imports nothing from ``bench``. 
 handlers, scheduled jobs and relay are real, but only the daily email is rendered, and the mail server is a list with a quota.
 """
 
-from __future__ import annotations
-
 import asyncio
 import email
 import email.policy
@@ -23,7 +21,7 @@ from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta
 from functools import partial
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 
 import structlog
 
@@ -60,8 +58,6 @@ from workers.relay.mail import MailSender
 from workers.scheduler.scheduler import Scheduler
 from workers.settings import load_settings
 
-_T = TypeVar("_T")
-
 _RESET = "account.password_reset"
 _NPI_SYSTEM = "http://hl7.org/fhir/sid/us-npi"
 _PATIENT = {"first_name": "Lee", "last_name": "Linden", "date_of_birth": date(1931, 2, 3)}
@@ -81,12 +77,12 @@ class _ThreadlessStore:
             "PRAGMA journal_mode=MEMORY; PRAGMA locking_mode=EXCLUSIVE; PRAGMA synchronous=OFF; PRAGMA cache_size=-500000"
         )
 
-    async def write(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def write[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         self.connection.execute("BEGIN")
         with self.connection:
             return await unit(SqliteTransaction(self.connection))
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[_T]]) -> _T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         return await unit(SqliteTransaction(self.connection))
 
 

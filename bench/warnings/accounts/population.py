@@ -1,7 +1,5 @@
 """The users of a made-up state. Their behavior is assumed, not observed."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, timedelta
 from random import Random

@@ -1,7 +1,5 @@
 """Play one state's two years, and measure them."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """What happens in a state's first two years. Only the eventful days are played."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -3,8 +3,6 @@
 Like that player, this file also runs on the code of earlier releases, so it loads that player by its path.
 """
 
-from __future__ import annotations
-
 import importlib
 import sys
 from pathlib import Path

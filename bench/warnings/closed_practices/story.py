@@ -1,7 +1,5 @@
 """Choose the users whose practice closes when they leave, and measure who is told about their bounces."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from bench.warnings.accounts.story import GO_LIVE, IMPORT_DAY, LAST_DAY, Story

@@ -1,7 +1,5 @@
 """Measure missed reviews, reminders, repeated alerts and the follow-up on pharmacies in a simulated year."""
 
-from __future__ import annotations
-
 import argparse
 import tempfile
 from collections.abc import Sequence

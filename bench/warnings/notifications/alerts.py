@@ -1,7 +1,5 @@
 """Patients at risk whose prescribers have accounts, and how often each prescriber is alerted."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass

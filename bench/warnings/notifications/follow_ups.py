@@ -3,8 +3,6 @@
 Each function plays one scene on a database of its own.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import replace

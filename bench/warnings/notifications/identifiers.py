@@ -3,8 +3,6 @@
 All shares are assumptions. Each form occurs in practices that always search, and in one in which only a colleague does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta

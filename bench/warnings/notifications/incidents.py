@@ -1,7 +1,5 @@
 """What goes wrong in a dispenser's reporting. Each incident changes its submissions from a day on, which is a business day."""
 
-from __future__ import annotations
-
 import hashlib
 from calendar import FRIDAY, SATURDAY
 from collections.abc import Callable, Collection, Sequence

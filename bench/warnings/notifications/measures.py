@@ -1,7 +1,5 @@
 """The figures that the benchmark prints."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from dataclasses import dataclass, field

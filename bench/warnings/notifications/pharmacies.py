@@ -1,7 +1,5 @@
 """A simulated dispenser: what it dispensed, what it sent, and what is therefore missing. No rule of the product is used here."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from dataclasses import dataclass, field
 from datetime import date, timedelta

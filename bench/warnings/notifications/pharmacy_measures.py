@@ -1,7 +1,5 @@
 """Compare the follow-up on dispensers, as its readers see it, with the fills that are really missing."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable
 from dataclasses import dataclass, field

@@ -4,8 +4,6 @@ This file also runs on the code of another version. It therefore uses only names
 ``bench``. It sees what users do and never learns which of them comply.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

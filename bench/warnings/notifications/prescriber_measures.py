@@ -1,7 +1,5 @@
 """Compare the missed reviews and the review reminders with what the prescribers really did."""
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence

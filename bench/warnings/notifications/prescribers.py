@@ -1,7 +1,5 @@
 """Practices whose prescribers search for their patients as the law requires, and practices whose prescribers do not."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """The ways in which dispensers that follow the rules report their fills."""
 
-from __future__ import annotations
-
 from calendar import FRIDAY, MONDAY, SATURDAY, SUNDAY
 from collections import defaultdict
 from collections.abc import Callable, Iterator, Mapping, Sequence

@@ -3,8 +3,6 @@
 Days are numbered as in the patients' stories: the last day of the year is 0, and earlier days are negative.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import os

@@ -3,8 +3,6 @@
 One database would not do, because the administrators' email shows only the first 50 rows of a section.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date

@@ -1,7 +1,5 @@
 """The commands of `pmp import`, one for each table that a state brings from its previous system."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime

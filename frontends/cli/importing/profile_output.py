@@ -3,8 +3,6 @@
 Columns are shown under the names that they have in the vendor's file.
 """
 
-from __future__ import annotations
-
 import shutil
 import sys
 from collections.abc import Iterator, Mapping

@@ -1,20 +1,17 @@
 """Show how far an import has come, and how long it will still take."""
 
-from __future__ import annotations
-
 import sys
 import time
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
 from datetime import timedelta
 from pathlib import Path
-from typing import IO, Final, TypeVar
+from typing import IO, Final
 
 from frontends.cli.output import ProgressBar, progress_bar
 from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_duration
 
-_T = TypeVar("_T")
 _FIRST_LINE_SECONDS: Final = 1.0
 _LINE_SECONDS: Final = 30.0
 """How often a log gets a line. A terminal has a bar instead."""
@@ -58,7 +55,7 @@ class ReadingProgress:
         self._interval_seconds = seconds
 
 
-def watch_survey(file: Path, stream: IO[bytes], rows: Iterable[_T], *, quiet: bool) -> Iterator[_T]:
+def watch_survey[T](file: Path, stream: IO[bytes], rows: Iterable[T], *, quiet: bool) -> Iterator[T]:
     """Yield the rows from which a file's sample is drawn, and show the progress. A state's fills take minutes."""
     total_bytes = file.stat().st_size
     with progress_bar("Checking the file", total_bytes, quiet=quiet) as bar:

@@ -1,7 +1,5 @@
 """Connect an ``ImportJob`` to the command line: read its options, show its progress, and print its results."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import asdict, dataclass

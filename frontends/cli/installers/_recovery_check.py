@@ -1,7 +1,5 @@
 """Find out for `pmp doctor` whether the database needs `pmp recover`."""
 
-from __future__ import annotations
-
 import asyncio
 from concurrent.futures import ThreadPoolExecutor
 from enum import Enum, auto

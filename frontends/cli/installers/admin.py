@@ -4,8 +4,6 @@ An administrator's registration needs two steps: the program manager authorizes 
 This command sends both messages through RabbitMQ, as the portal would.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from cyclopts import App, Parameter

@@ -1,7 +1,5 @@
 """`pmp topology` and `pmp publishers`: set up the queues and the users of RabbitMQ."""
 
-from __future__ import annotations
-
 import asyncio
 import json as jsonlib
 import sys

@@ -3,8 +3,6 @@
 A virtual host belongs to one database, so that a process with the wrong database cannot consume its messages.
 """
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 from functools import partial
 

@@ -1,7 +1,5 @@
 """`pmp doctor`: check the settings and RabbitMQ, and list the problems."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, load_site_settings, require_broker_url
@@ -75,5 +73,5 @@ async def examine_views(settings: Settings) -> list[Finding]:
         async with open_store(settings) as store:
             assert isinstance(store, PostgresStore)
             return [finding(f"{view}.hidden", view) for view in sorted(await store.find_hidden_views())]
-    except (PmpError, OSError):  # The other checks of the database report this.
+    except PmpError, OSError:  # The other checks of the database report this.
         return []

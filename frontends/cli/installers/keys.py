@@ -5,8 +5,6 @@ site without any derives them from its sealing keys. Each setting maps key IDs t
 commands only print new values for these settings, which the operator must then apply.
 """
 
-from __future__ import annotations
-
 import base64
 import json as jsonlib
 import re

@@ -1,7 +1,5 @@
 """`pmp publishers sync`: bring RabbitMQ's users into line with the logins in the database."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from typing import get_args
 

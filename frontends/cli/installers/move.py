@@ -1,7 +1,5 @@
 """`pmp move`: move a stopped site from SQLite to PostgreSQL."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import AsyncIterator, Collection, Mapping
 from concurrent.futures import ThreadPoolExecutor

@@ -5,8 +5,6 @@ perhaps still in RabbitMQ) or ``unknown``. The database changes first and Rabbit
 repeating it finishes the work. Each change is recorded in the audit trail with the operator's reason.
 """
 
-from __future__ import annotations
-
 import secrets
 from collections.abc import Mapping, Sequence
 from typing import Annotated
@@ -175,7 +173,7 @@ async def remove(
         await store.write(mark_removed)
         try:
             await _delete_user(store, management, name)
-        except (Transient, Misconfigured):
+        except Transient, Misconfigured:
             print_stderr(
                 f"The workers now reject messages from {name}, but the login still exists in "
                 "RabbitMQ. Run this command again."

@@ -1,7 +1,5 @@
 """`pmp settings` and `pmp roles`: show how this site is set up."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from frontends.cli.app import (

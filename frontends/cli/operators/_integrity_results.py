@@ -1,7 +1,5 @@
 """The results of `pmp prove`: how they are counted, and how they are printed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import NamedTuple

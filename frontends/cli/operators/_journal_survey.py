@@ -1,7 +1,5 @@
 """Read the journal with a progress bar, as both `pmp recover` and its dry run do first."""
 
-from __future__ import annotations
-
 from contextlib import suppress
 from datetime import datetime
 from typing import Final

@@ -4,8 +4,6 @@ The journal has each message, and a change record with the rows that each commit
 records. If that leaves a problem (a ``RecoveryFinding``), the remaining messages are processed again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

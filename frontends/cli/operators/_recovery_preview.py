@@ -5,8 +5,6 @@ Nothing here may write to the database, not even an audit entry, because the rec
 If several databases have continued the same backup, the change records of each one form a branch of the journal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress

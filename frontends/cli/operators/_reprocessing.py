@@ -4,8 +4,6 @@ The sending of emails is paused meanwhile. All unsent emails are then held for a
 before the loss.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final

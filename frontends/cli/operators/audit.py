@@ -1,7 +1,5 @@
 """`pmp audit`: verify the audit trail (rule 60), and show who did what."""
 
-from __future__ import annotations
-
 import json as jsonlib
 import re
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """`pmp backup`: copy a SQLite database, or record what the site has done about backups and its journal."""
 
-from __future__ import annotations
-
 import asyncio
 from pathlib import Path
 from typing import Annotated

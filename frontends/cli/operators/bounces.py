@@ -1,7 +1,5 @@
 """`pmp mail bounce`: read delivery reports (bounce emails), and publish a message for each address that failed."""
 
-from __future__ import annotations
-
 import sys
 from collections import Counter
 from contextlib import nullcontext

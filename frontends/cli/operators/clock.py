@@ -1,7 +1,5 @@
 """`pmp clock`: confirm the date, after a long gap between the daily jobs or after a clock that was ahead."""
 
-from __future__ import annotations
-
 from frontends.cli.app import AsJson, ReasonOption, load_site_settings, store_to_change
 from frontends.cli.bulk_actions import build_decision
 from frontends.cli.output import print_json, print_line

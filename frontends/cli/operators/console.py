@@ -1,7 +1,5 @@
 """`pmp console`: print a link that signs an operator in to the console, the operators' website."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from cyclopts import Parameter

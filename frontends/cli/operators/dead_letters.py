@@ -5,8 +5,6 @@ messages with the same failure. Bodies may contain patient data, so by default o
 length) are shown. To rehearse is to replay in a transaction that is rolled back.
 """
 
-from __future__ import annotations
-
 import base64
 import json as jsonlib
 import math

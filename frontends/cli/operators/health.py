@@ -1,7 +1,5 @@
 """`pmp health`: summarize the operator alerts in one line and an exit code, for Nagios and similar systems."""
 
-from __future__ import annotations
-
 from frontends.cli.app import AsJson, load_site_settings, open_existing_store
 from frontends.cli.output import print_json, print_line
 from handlers.operations import status_snapshot

@@ -3,8 +3,6 @@
 Reconciliation checks that every received message is in exactly one place.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import replace

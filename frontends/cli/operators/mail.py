@@ -1,7 +1,5 @@
 """`pmp mail`: read the emails in the mail folder, send a test email, and preview email templates."""
 
-from __future__ import annotations
-
 import webbrowser
 from collections.abc import Iterable
 from datetime import UTC

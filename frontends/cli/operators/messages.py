@@ -1,7 +1,5 @@
 """`pmp messages`: find messages with the same filters as the console."""
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from cyclopts import Parameter, validators

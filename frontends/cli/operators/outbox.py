@@ -3,8 +3,6 @@
 An email is held if it may already have arrived, so that an operator decides whether to send it again.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from typing import Annotated, Literal
 

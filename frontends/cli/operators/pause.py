@@ -4,8 +4,6 @@ A component ("part") is a queue, a relay (which sends emails and events, or retr
 scheduled job).
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from cyclopts import Parameter

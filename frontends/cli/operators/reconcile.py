@@ -1,7 +1,5 @@
 """`pmp reconcile`: check that every received message is in exactly one place."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from frontends.cli.app import (

@@ -3,8 +3,6 @@
 This module has the options and the output. The procedures are in ``_recovery.py``.
 """
 
-from __future__ import annotations
-
 from typing import Annotated
 
 from cyclopts import Parameter

@@ -1,7 +1,5 @@
 """`pmp status`: show whether the site keeps up, the operator alerts, and what is waiting or has failed."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import asdict, replace

@@ -1,7 +1,5 @@
 """`pmp mail stopped` and `pmp mail restore`: list and restore suppressed addresses."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`pmp trace`: show what happened to a message."""
 
-from __future__ import annotations
-
 from datetime import UTC
 from typing import Annotated
 

@@ -1,7 +1,5 @@
 """`pmp alerts`: read the alerts that users posted about patients (rule 28). Reading one requires a reason, and is audited."""
 
-from __future__ import annotations
-
 from typing import Annotated, Literal
 
 from cyclopts import App, Parameter

@@ -1,7 +1,5 @@
 """Download the FDA's drug files, over verified TLS and within limits for size and time."""
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from http.client import HTTPException, HTTPMessage, HTTPResponse
 from importlib import metadata
@@ -43,7 +41,7 @@ class _CheckedRedirects(HTTPRedirectHandler):
             if _BOT_FILTER in newurl:
                 raise _build_download_error(self._url, _BLOCKED)
             _check_address(newurl, self._exempt)
-        except (Misconfigured, Transient):
+        except Misconfigured, Transient:
             fp.close()
             raise
         return super().redirect_request(req, fp, code, msg, headers, newurl)

@@ -5,8 +5,6 @@ The main source is the FDA's directory of National Drug Codes (NDCs), with the t
 for the operator about one row.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from io import SEEK_END, BytesIO
 from pathlib import Path

@@ -4,8 +4,6 @@ The table is loaded from the FDA's directory and its list of bulk ingredients fo
 operator's own entry, which overrides the FDA's. A package without an entry of its own follows its product.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import asdict
 from datetime import timedelta

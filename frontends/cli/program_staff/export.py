@@ -4,8 +4,6 @@ An export table has one or more paged queries, and converts each database row to
 cannot be exported.
 """
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import os
@@ -223,7 +221,7 @@ def create_private_file(file: Path) -> Iterator[IO[str]]:
             out.flush()
             os.fsync(out.fileno())
             partial_file.rename(file)
-        except (CancelledError, KeyboardInterrupt):
+        except CancelledError, KeyboardInterrupt:
             print_stderr(f"The command was interrupted, so {file} was not created.")
             raise
         finally:

@@ -4,8 +4,6 @@ If several people match, the answer's outcome is ``choose``, and it has a number
 report may also name similar people, whose fills the user can add.
 """
 
-from __future__ import annotations
-
 import asyncio
 import hashlib
 import re

@@ -3,8 +3,6 @@
 The wording comes from ``frontends.patient_report``, so that the terminal shows the same text as the portal.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from frontends.cli.output import print_line, print_list, print_table, print_wrapped

@@ -3,8 +3,6 @@
 A small cell is a count of 1 to 10 people. It is hidden by default, because it could identify them.
 """
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Annotated
 

@@ -4,8 +4,6 @@ An administrator compares a proposal's patients side by side, and decides by the
 sent as a message.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from typing import Annotated, Final

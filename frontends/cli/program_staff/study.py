@@ -4,8 +4,6 @@ The rows are read in the order of the database's patient keys. That order is the
 anybody can compute it from names and birth dates. So the rows are sorted by the study's own codes before they are written.
 """
 
-from __future__ import annotations
-
 import asyncio
 import csv
 import tempfile

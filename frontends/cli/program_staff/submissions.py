@@ -1,7 +1,5 @@
 """`pmp submissions`: show the files and records that pharmacies sent, and their status reports (rules 46, 47)."""
 
-from __future__ import annotations
-
 import json as jsonlib
 from collections.abc import Sequence
 from typing import Annotated, Literal

@@ -1,7 +1,5 @@
 """Print the sample, the fields and the replies of a message type, as the HTTP API's guide shows them."""
 
-from __future__ import annotations
-
 from frontends.cli.output import print_line, print_wrapped
 from frontends.http_api.guide.descriptions import describe_errors, describe_result
 from frontends.http_api.guide.fields import describe_fields

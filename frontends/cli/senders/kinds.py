@@ -1,7 +1,5 @@
 """`pmp kinds`: show what each kind of message must contain."""
 
-from __future__ import annotations
-
 import json as jsonlib
 from collections.abc import Mapping
 from typing import Annotated, Literal

@@ -4,8 +4,6 @@ A request on behalf of a person, or for a public list, gets an encrypted reply. 
 one of its own lists, as a pharmacy does.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from datetime import datetime
 from typing import Annotated, get_args

@@ -1,7 +1,5 @@
 """Encrypt the passwords and tokens in a file that `pmp publish` sends, so that RabbitMQ never gets them in plain text."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from frontends.cli.app import open_existing_store

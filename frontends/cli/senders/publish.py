@@ -1,7 +1,5 @@
 """`pmp publish`: send one message from a file."""
 
-from __future__ import annotations
-
 from asyncio import CancelledError
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -104,7 +102,7 @@ def _explain_how_to_repeat(message_id: str) -> Iterator[None]:
     """If RabbitMQ becomes unavailable or the user presses Ctrl-C, say how to send the message again safely."""
     try:
         yield
-    except (BrokerAway, CancelledError):
+    except BrokerAway, CancelledError:
         print_stderr(
             "The message may have been received. Repeat the command with --message-id "
             f"{message_id} so that it is processed only once."

@@ -4,8 +4,6 @@ The workers reply to each file with a status report. They handle each message ID
 again under the same ID.
 """
 
-from __future__ import annotations
-
 import os
 from asyncio import CancelledError
 from collections.abc import Sequence
@@ -134,7 +132,7 @@ async def submit(
                     if not json:
                         with bar.aside():  # This hides the bar while the reply is printed.
                             print_reply(file.name, answer)
-    except (PmpError, CancelledError):  # Ctrl-C cancels
+    except PmpError, CancelledError:  # Ctrl-C cancels
         _report_unfinished_files(results)
         raise
     finally:

@@ -3,8 +3,6 @@
 All retries for one version have the same message ID, so the workers handle it only once.
 """
 
-from __future__ import annotations
-
 import asyncio
 import io
 import sys

@@ -5,8 +5,6 @@ to send a file until its report is written, it also has a hidden marker (``.NAME
 part of the message ID, so all retries in that time are one message.
 """
 
-from __future__ import annotations
-
 import hashlib
 import math
 import os

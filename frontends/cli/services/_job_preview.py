@@ -1,7 +1,5 @@
 """`pmp sweep --dry-run --show`: show who gets which of a job's emails on a date."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """`pmp demo` and `pmp simulate`: other names for `make demo` and `make simulate`. Their code is only in a checkout."""
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Awaitable, Callable
 from importlib import import_module

@@ -1,7 +1,5 @@
 """`pmp portal`: serve the website for applicants, users and administrators."""
 
-from __future__ import annotations
-
 import logging
 from typing import Annotated
 

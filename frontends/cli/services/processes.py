@@ -1,7 +1,5 @@
 """The commands that start processes: `pmp up`, `run`, `worker`, `relay`, `scheduler` and `web`."""
 
-from __future__ import annotations
-
 import logging
 import sys
 from typing import Annotated

@@ -4,8 +4,6 @@ Uploads wait in the spool, a folder on this machine, until they are published to
 temporary name completes the upload by renaming the file.
 """
 
-from __future__ import annotations
-
 import logging
 from collections.abc import Sequence
 from datetime import datetime

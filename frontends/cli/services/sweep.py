@@ -1,7 +1,5 @@
 """`pmp sweep`: run a scheduled job for one date, or show what it would send."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from dataclasses import asdict

@@ -1,7 +1,5 @@
 """`pmp migrate` and `pmp rebuild`: update the tables of the database, and recompute the derived ones."""
 
-from __future__ import annotations
-
 import asyncio
 
 from cyclopts import App

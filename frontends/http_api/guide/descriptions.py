@@ -1,7 +1,5 @@
 """Look up the guide's descriptions of fields, results and errors in ``descriptions.toml``."""
 
-from __future__ import annotations
-
 import tomllib
 from collections.abc import Iterable, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Describe the fields of a message in English, from its JSON Schema, for the developers' guide."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from functools import cache
 from typing import Any, NamedTuple

@@ -3,8 +3,6 @@
 Developers can try a message in the browser. The pages show only what is in the source code, so they need no login.
 """
 
-from __future__ import annotations
-
 import inspect
 from collections.abc import Callable, Sequence
 from functools import cache, partial

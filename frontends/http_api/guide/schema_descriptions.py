@@ -1,7 +1,5 @@
 """Copy the guide's descriptions of fields into the schemas of the API specifications."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple

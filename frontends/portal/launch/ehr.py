@@ -8,8 +8,6 @@ FHIR is HL7's standard for health data APIs, and SMART adds OAuth to it. PKCE (P
 authorization code to the client that requested it.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re
@@ -17,7 +15,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Annotated, Any, Final, TypeVar
+from typing import Annotated, Any, Final
 from urllib.parse import urlsplit
 
 import httpx2
@@ -92,9 +90,6 @@ class _Tokens(_Document):
 class _Resource(_Document, extra="allow"):
     resourceType: str  # noqa: N815 - FHIR's name
     id: str
-
-
-_DocumentT = TypeVar("_DocumentT", bound=_Document)
 
 
 @dataclass(frozen=True, slots=True)
@@ -243,15 +238,15 @@ class EhrClient:
             raise EhrFailed(f"The FHIR {resource_type} resource is not the one that was requested.")
         return resource.model_dump()
 
-    async def _fetch_document(
+    async def _fetch_document[DocumentT: _Document](
         self,
         http: httpx2.AsyncClient,
         url: str,
-        model: type[_DocumentT],
+        model: type[DocumentT],
         description: str,
         headers: Mapping[str, str] | None = None,
         form: str | None = None,
-    ) -> _DocumentT:
+    ) -> DocumentT:
         """GET a JSON document, or POST ``form`` for it, and parse it. ``description`` names it in error messages."""
         try:
             request = http.stream("POST" if form else "GET", self._require_https(url), headers=headers, content=form)

@@ -3,8 +3,6 @@
 No error page may be mistaken for a report that says that the patient has no prescriptions.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final

@@ -4,8 +4,6 @@ A launch's ID has the form ``<EHR name>.<Unix time>.<cookie tag><random part>``.
 secret.
 """
 
-from __future__ import annotations
-
 import hmac
 import re
 import secrets
@@ -96,10 +94,7 @@ class LaunchKeys:
     def set_cookie(self, response: Response, settings: PortalSettings) -> None:
         """Set the cookie. In a frame of another site, browsers that block third-party cookies keep only partitioned ones."""
         name = cookie_name(_COOKIE_PREFIX + _derive_cookie_tag(self.cookie), settings)
-        # Starlette writes `Partitioned` only from Python 3.14 on.
-        response.headers.append(
-            "set-cookie", f"{name}={self.cookie.text}; Path=/; SameSite=None; Secure; Partitioned; HttpOnly"
-        )
+        response.set_cookie(name, self.cookie.text, secure=True, httponly=True, samesite="none", partitioned=True)
 
     def _derive(self, purpose: str) -> str:
         return self.cookie.derive("launch", self.id, purpose).hex()

@@ -1,7 +1,5 @@
 """Handle the ways in which the OAuth servers of EHR vendors differ, and describe their errors without quoting them."""
 
-from __future__ import annotations
-
 import re
 from contextlib import suppress
 from typing import Final

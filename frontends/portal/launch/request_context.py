@@ -3,14 +3,14 @@
 It ignores the portal's usual cookies.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any
 
+from pydantic import BaseModel
+
 from frontends.portal.cookies import BROWSER_COOKIE, SESSION_COOKIE
 from frontends.portal.launch.keys import LaunchKeys
-from frontends.portal.request_context import Parsed, RequestContext, parse_result
+from frontends.portal.request_context import RequestContext, parse_result
 from frontends.portal.sending import Sender
 from messages.account import AccountTermsAccepted
 from messages.answer import Answer
@@ -39,7 +39,9 @@ class LaunchContext(RequestContext):
             return await super().send(model, acting=acting, **fields)
         return await super().send(model, acting=acting, session=self.session, request_id=self.keys.request_id, **fields)
 
-    async def read(self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any) -> Parsed:
+    async def read[Parsed: BaseModel](
+        self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any
+    ) -> Parsed:
         """Ask a question from the launch's session."""
         return await super().read(model, returns, acting=acting, session=self.session, **fields)
 

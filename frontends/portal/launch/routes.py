@@ -6,8 +6,6 @@ result. The session is limited to that one search, which the back end calls a hi
 accepted the current terms of use, the third step shows them first, and then searches.
 """
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Final
 

@@ -3,8 +3,6 @@
 The EHR's code can be exchanged only once, so the search waits in the launch's encrypted cache while the user reads.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from pydantic import BaseModel

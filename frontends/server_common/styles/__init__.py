@@ -1,7 +1,5 @@
 """Serve the style sheet of a web site in one piece: the theme, the parts that all sites share, and its own rules."""
 
-from __future__ import annotations
-
 from importlib.resources import files
 
 from starlette.requests import Request

@@ -4,8 +4,6 @@ Most records of a batch have the same few products, so the work is divided. ``ch
 and can be cached. It returns a range of daily units that is surely plausible. ``add_typos`` looks closer only outside of it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from datetime import date
 from functools import cached_property

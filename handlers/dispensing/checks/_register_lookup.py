@@ -4,8 +4,6 @@ A pharmacy reports up to three ``numbers``, always in the order DEA, NPI, NCPDP,
 records are stored under the first that it has.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 

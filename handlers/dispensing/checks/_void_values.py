@@ -4,8 +4,6 @@ That version may have been rejected, for example for a missing address, and is t
 here, even an empty one, whereas ``differing.py`` asks only whether two records describe different fills.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.dispensing.checks.record_dates import read_record_day

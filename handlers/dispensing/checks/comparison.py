@@ -6,8 +6,6 @@ active. Files, JSON records, the portal's form and the void of a whole file all 
 This module groups the records by fill and loads what is stored. ``_stored_fill.py`` decides which warning applies.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from typing import Any, NamedTuple

@@ -5,8 +5,6 @@ date sold, which a pharmacy's software may update before it sends a record again
 name: if both records have a birth date, an empty name differs from any other.
 """
 
-from __future__ import annotations
-
 import unicodedata
 from collections import Counter, defaultdict
 from datetime import date

@@ -1,7 +1,5 @@
 """Export a stored fill as a row of ``messages.fill_columns``, so that importing the row gives the same history."""
 
-from __future__ import annotations
-
 import json
 from typing import Final
 

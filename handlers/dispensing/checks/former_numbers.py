@@ -1,7 +1,5 @@
 """Apply a submission's records to the stored ones although the pharmacy's numbers have changed (rule 48)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import islice

@@ -4,14 +4,12 @@ As for a file (``messages.asap.records``), a quick test first proves that a reco
 The others are converted to ASAP segments and get the full checks. ``record_lists.py`` applies this to a whole list.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from functools import lru_cache
 from operator import itemgetter
 from types import MappingProxyType
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, SMALL_NUMBER_MAX, DispensingChecks
 from messages.asap.fields import (
@@ -71,10 +69,9 @@ _COUNT_MAX: Final = 99
 """ASAP has two digits for the number of a refill or a partial fill."""
 
 _is_padded = compile_padding_pattern(_SEPARATOR).search
-_Record = TypeVar("_Record", bound=Record)
 
 
-def normalize_record(record: _Record) -> _Record:
+def normalize_record[R: Record](record: R) -> R:
     """Return the record with normalized texts. Most records need no change, and then the same object is returned."""
     is_plain = (
         _has_clean_texts(record)

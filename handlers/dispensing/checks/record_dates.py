@@ -1,7 +1,5 @@
 """Read the dates in a stored record's original text, which ASAP spells ``20260603`` and JSON spells ``2026-06-03``."""
 
-from __future__ import annotations
-
 from datetime import date
 from functools import lru_cache
 

@@ -3,8 +3,6 @@
 A record's position in the list, counted from 1, serves as its line.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final

@@ -8,8 +8,6 @@ Software that repeats earlier days sends a fill for Ann, its revision to Bob, an
 a replacement, and only the stored history shows that it is a repetition.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import date

@@ -3,8 +3,6 @@
 The quantity is part of a record's key, so a revision with another quantity is stored beside the record that it corrects.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Add up the fills and sales of a transaction's submissions by dispenser and day, and store them together (rule 42)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from datetime import date
 

@@ -4,8 +4,6 @@ A gap shrinks or splits when some of its days are reported. For example, a file 
 Monday to Friday. Both keep that gap's open error.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from datetime import date, timedelta

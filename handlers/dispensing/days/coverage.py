@@ -10,8 +10,6 @@ days from ``find_missing_periods``.
 * ``covered_to`` is the last day that a dispenser has reported. A *gap* is a stored period of owed days before that day.
 """
 
-from __future__ import annotations
-
 from calendar import SATURDAY
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Compute when a day must be reported, and which dispensers are overdue (rules 40 to 42)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime, timedelta

@@ -4,8 +4,6 @@ For example, a pharmacy has reported through Monday, and its next file has only 
 Thursday, and Tuesday and Wednesday become a gap. A later file or zero report for those days removes the gap.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Container, Sequence
 from dataclasses import dataclass, field, replace

@@ -4,8 +4,6 @@ A pharmacy that reports at pickup spreads one day's fills over several files, so
 file arrived. Only a sale does. But a pharmacy can be expected to have a sale only on a day on which it is usually busy.
 """
 
-from __future__ import annotations
-
 from calendar import SATURDAY
 from collections.abc import Collection, Mapping
 from datetime import date, timedelta

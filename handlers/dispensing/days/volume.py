@@ -1,7 +1,5 @@
 """Find the pharmacies that still report every day, but far fewer fills than usual (rule 42)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta

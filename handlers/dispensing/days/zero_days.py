@@ -4,8 +4,6 @@ A day is *held* if records for it may still come: it has rejected records, a fai
 submission is waiting to be processed. A zero report would hide that those fills are missing.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta

@@ -4,8 +4,6 @@ A record that could be read is missing unless it has taken effect in another way
 records that could not be read. The pharmacy then owes another file about its last day.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from datetime import timedelta

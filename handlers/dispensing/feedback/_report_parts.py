@@ -1,7 +1,5 @@
 """Cut a status report down to some of its pharmacies, for a contact who may see only those (rule 47)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import replace
 

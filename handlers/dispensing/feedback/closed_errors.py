@@ -1,7 +1,5 @@
 """Let an administrator close open errors that will get no correction, or enter a zero report for a dispenser (rules 42, 47)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.context import HandlerContext

@@ -3,8 +3,6 @@
 The file itself is not read, because that may be what failed. So the email goes to those who would hear of an unreadable file.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import datetime
 from typing import Final

@@ -1,7 +1,5 @@
 """Let a pharmacy's contact end the wait for data that will not come (rules 47, 61)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.context import HandlerContext

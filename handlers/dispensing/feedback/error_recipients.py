@@ -1,7 +1,5 @@
 """Decide who is reminded of which open errors: whoever got that part of the file status report (rule 47)."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Container, Mapping, Sequence
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """Compare a submission's rejected records with the stored ones, to learn what each open error must wait for (rule 47)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from itertools import chain

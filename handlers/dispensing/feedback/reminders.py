@@ -1,7 +1,5 @@
 """Write the reminders about errors and missing days, and update them just before they are sent (rules 42, 47)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Email the status report of a submission: choose each recipient's notice, and fill in its variables (rules 46, 47)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final

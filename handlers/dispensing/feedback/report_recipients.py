@@ -7,8 +7,6 @@ The report on an unreadable file has no parts, and only the errors of the whole 
 that can be recognized in it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 

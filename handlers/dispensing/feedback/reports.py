@@ -3,8 +3,6 @@
 A *result* is a status report as JSON, as it is stored and sent in the reply.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from typing import Any
 

@@ -8,8 +8,6 @@ has nothing left to store, and is only answered.
 ``_transaction_numbers.py`` decides whether a submission is the same as an earlier one.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass

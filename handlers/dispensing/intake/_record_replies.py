@@ -1,7 +1,5 @@
 """Build the reply to a dispensation record that was sent in a message of its own (rule 47)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from functools import cache
 

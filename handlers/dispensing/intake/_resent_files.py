@@ -5,8 +5,6 @@ records may have changed since. For example, a pharmacy sends a file on Monday, 
 Monday's file again on Wednesday and Thursday. Both replies warn that the fill stays void, but only Wednesday's is emailed.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final

@@ -10,8 +10,6 @@ example, a chain sends file 1001 for pharmacies A and B. A's records are stored,
 Had nothing of the first file taken effect, 1001 would still be free, and either file would be processed as a first attempt.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 

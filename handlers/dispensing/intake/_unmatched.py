@@ -4,8 +4,6 @@ The subject of the status email says how many there are. It leaves out two kinds
 of a void, and the correction of a rejected record.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 from handlers.context import AnyContext

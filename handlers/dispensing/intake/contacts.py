@@ -1,7 +1,5 @@
 """Accept files from a pharmacy's contact, but only for that person's pharmacies (rules 47, 61)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping
 

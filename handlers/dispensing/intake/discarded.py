@@ -5,8 +5,6 @@ record or a form counts as new. So only a file may be resent unchanged, and only
 its first attempt is not recognized otherwise.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from contextlib import suppress

@@ -5,8 +5,6 @@ has a new record with the quantity 20 and nothing else. That record gets the pat
 voided one. The result is a file that is checked and stored like any other.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from itertools import chain, islice
 from typing import Final

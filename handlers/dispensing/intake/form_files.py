@@ -3,8 +3,6 @@
 A correction may consist of a void and a new record. Either one alone would lose the fill or double it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Container, Iterable, Mapping, Sequence
 from dataclasses import replace
 from datetime import timedelta

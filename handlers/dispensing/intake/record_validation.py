@@ -1,7 +1,5 @@
 """Validate a single dispensation record without the database, for a sender who has not logged in (rule 45)."""
 
-from __future__ import annotations
-
 from pydantic import JsonValue
 
 from handlers.dispensing.checks.json_records import RecordChecks, dispenser_findings, normalize_record

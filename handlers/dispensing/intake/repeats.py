@@ -5,8 +5,6 @@ Barred pharmacies are processed again, with the timestamp of the first attempt. 
 only appear in the status report.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import timedelta

@@ -20,8 +20,6 @@ The parser also finds the submission's type (``report.form``):
 * A "test" is only checked. A "failed" one is rejected as a whole, for example because it is unreadable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 

@@ -4,8 +4,6 @@ A single void says that one fill did not happen, so its day stays reported. A vo
 days are as unknown as those of a lost file.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """Accept a zero report that is sent as a message of its own, for example from a portal's form (rules 42, 61)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from zlib import crc32

@@ -4,8 +4,6 @@ Without a table, no record can be recognized as methadone. So the records from t
 may have a sign are left to ``treatment_marks.py``.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Sequence
 from datetime import timedelta
 from functools import partial

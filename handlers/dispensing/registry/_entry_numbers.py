@@ -4,8 +4,6 @@ A number belongs to at most one entry at a time, which is its *holder*. A number
 It identifies that entry until another one registers it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 
 from handlers.context import AnyContext, HandlerContext

@@ -5,8 +5,6 @@ the pharmacy's only one. A confirmation covers the situation at that time, so a 
 An address is *vacant* if an account has moved away from it, and nobody has confirmed the contact since.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass
 from datetime import datetime

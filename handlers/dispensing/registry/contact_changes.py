@@ -1,7 +1,5 @@
 """Guard and announce changes of a dispenser's contacts, who can add and void its records (rule 61)."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import AsyncIterator, Iterable
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """List the numbers by which a message or an imported row names a dispenser."""
 
-from __future__ import annotations
-
 from messages.dispenser import DispenserRegistered
 from messages.import_ import ImportedDispenser
 

@@ -3,8 +3,6 @@
 Such a change is not rejected, because it is also how a wrong type of facility is corrected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping
 
 from store.contract import Transaction

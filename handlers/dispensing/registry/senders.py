@@ -1,7 +1,5 @@
 """Decide which sender may report for a dispenser, and who gets a sender's status reports (rules 47, 61)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.context import Context, HandlerContext, ProgramSettings

@@ -8,8 +8,6 @@ dispenser whose stored records turn out to be methadone for dependence, once the
 removes a fill's MME: the registry's word that the dispenser is a program, or a basis in the record itself.
 """
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Mapping, Sequence
 from dataclasses import replace
 from functools import partial

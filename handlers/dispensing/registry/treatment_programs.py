@@ -9,8 +9,6 @@ protection stays. Another type with ``keeps_protection`` set to false gives it t
 ``treatment_statuses.Status`` lists all statuses.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple

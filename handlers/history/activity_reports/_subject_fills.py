@@ -1,7 +1,5 @@
 """Read the fills of the prescriber or pharmacy that an activity report is about (rules 100, 102)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from datetime import date, datetime
 from functools import partial

@@ -1,7 +1,5 @@
 """Say whom a report on a prescriber or pharmacy is about, and which of its fills name someone else (rules 97, 100, 102)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from handlers.history.activity_reports.prescriber_fills import FullName, is_among_names, read_prescriber_name

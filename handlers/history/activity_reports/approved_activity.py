@@ -4,8 +4,6 @@ The pages go from the newest fill to the oldest. Each begins after the last fill
 even if records arrive or are voided in between. Only visible fills count toward a page, or its length would reveal hidden ones.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import asdict, replace
 from datetime import date

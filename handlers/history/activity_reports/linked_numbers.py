@@ -4,8 +4,6 @@ A fill without a usable NPI is selected by name, if another fill links its DEA n
 must be in the report too. Otherwise the totals would reveal that a hidden one exists.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -8,8 +8,6 @@ the state of the account does not matter. It has:
 3. The fills that have the prescriber's name but no usable NPI, under a hospital's number that other fills link to the NPI.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass
 from functools import lru_cache, partial

@@ -1,7 +1,5 @@
 """Warn an administrator that an approval would not cover the one prescriber or pharmacy that was meant (rule 97)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable
 from typing import Final, NamedTuple

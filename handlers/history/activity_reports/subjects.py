@@ -4,8 +4,6 @@ A request stores what the user entered as a label, such as "pharmacy AB1234563".
 accounts or the register have for it.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Mark the fills in a prescriber's activity report for which no matching search was found (rules 51, 102)."""
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Sequence
 from itertools import permutations, product

@@ -4,8 +4,6 @@ A search that released or offered the patient is found by patient key. One that 
 and counts if its name is similar. The audit may be given to the patient, so a typed name that may be another person's is removed.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Collection, Hashable, Iterable, Iterator, Set
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """State what a search audit does not show. Every audit carries these sentences (rule 124)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from types import MappingProxyType
 from typing import Final, Literal

@@ -5,8 +5,6 @@ attempt, a "query" for any other view of one patient, or an audit. For a clinici
 patient has fills under the clinician's own DEA number, NPI or pharmacy.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace

@@ -3,8 +3,6 @@
 Each audit is itself recorded in the audit trail. The searches come in pages, newest first.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final, NamedTuple

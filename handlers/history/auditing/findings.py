@@ -4,8 +4,6 @@ The findings cannot be computed again later. Some patterns count the requests of
 read those of a month every morning.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta

@@ -3,8 +3,6 @@
 Such a search is a miss. Misses are routine, because prescribers must search for new patients too (rule 106).
 """
 
-from __future__ import annotations
-
 import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator

@@ -5,8 +5,6 @@ supervisor. That is one occurrence of the pattern "same last name". A search tha
 as the operator's, who is then listed like a user.
 """
 
-from __future__ import annotations
-
 import json
 from collections import defaultdict
 from collections.abc import Iterator, Sequence

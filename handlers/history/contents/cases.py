@@ -3,8 +3,6 @@
 Nothing closes a case automatically, because a colleague may continue the investigation.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Determine up to when a reply includes all submitted records, and whether the reader must be warned (rule 90)."""
 
-from __future__ import annotations
-
 from datetime import datetime
 from typing import NamedTuple
 

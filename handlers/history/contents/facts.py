@@ -4,8 +4,6 @@ A fact is a sentence in the patient report. It is not an alert and sends no emai
 and 11 of the CDC's 2022 opioid guideline.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from datetime import date

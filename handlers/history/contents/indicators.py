@@ -4,8 +4,6 @@ An assessment (``RuleAssessment``) is the result of one risk rule. An indicator 
 threshold was reached.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from typing import Final
 

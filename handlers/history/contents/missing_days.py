@@ -1,7 +1,5 @@
 """Tell the reader of a patient report which days the patient's pharmacies have not reported (rule 42)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, replace
 from datetime import date

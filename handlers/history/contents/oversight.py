@@ -3,8 +3,6 @@
 Only administrators and, for accesses, the patient see these.
 """
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable, Collection, Iterable, Iterator, Sequence
 from functools import partial

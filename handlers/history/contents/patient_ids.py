@@ -4,8 +4,6 @@ An ID is a patient key, followed by a suffix if namesakes or animals share that 
 patient had at the time. Since then, the patient may have been merged or separated, or a pharmacy may have corrected the name.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence, Set
 from dataclasses import dataclass, replace
 

@@ -1,7 +1,5 @@
 """Describe the pharmacies of a report, from the register of dispensers and from what they report about themselves."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from datetime import date, timedelta
 from typing import Final

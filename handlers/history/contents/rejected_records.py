@@ -1,7 +1,5 @@
 """Warn a clinical reader that a pharmacy's record about the patient has not taken effect (rules 47, 93)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Sequence
 
 from handlers.dispensing.feedback.waiting_reports import find_by_patient, find_by_prescription

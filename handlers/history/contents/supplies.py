@@ -3,8 +3,6 @@
 The projection lags behind intake, so the records that await projection are searched separately, by birth date.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date, datetime

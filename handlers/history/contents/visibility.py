@@ -4,8 +4,6 @@ A hidden fill must also have no effect on what is shown. It could postpone the s
 fill's duplicate, so an investigator's fills are built again from the visible records.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ A handler stores the reply as a copy, which is encrypted with the site's report 
 encrypted to the public key in the request (its ``answer_key``), so that only the client that asked can read it.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -6,8 +6,6 @@ Ann Park is merged with her on Tuesday. On Wednesday, the report still has only 
 Nothing records which namesake had which fills on Monday. So if an administrator joins two Ann Lees on Tuesday, the approval ends.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime

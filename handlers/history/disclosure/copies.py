@@ -1,7 +1,5 @@
 """Keep each answer exactly as it was, packed and encrypted (rule 112). Only the workers have the keys."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import secrets
@@ -44,6 +42,6 @@ def open_copy(copy: ReportCopy, keys: Mapping[str, bytes]) -> str:
     nonce, box = copy.content[:_NONCE_BYTES], copy.content[_NONCE_BYTES:]
     try:
         packed = AESGCM(keys[copy.key_id]).decrypt(nonce, box, copy.request_id.encode())
-    except (InvalidTag, ValueError):  # The latter means that the content is too short to have a nonce.
+    except InvalidTag, ValueError:  # The latter means that the content is too short to have a nonce.
         raise Misconfigured("A stored report was modified or was encrypted with a different key.") from None
     return gzip.decompress(packed).decode()

@@ -6,8 +6,6 @@ Audits usually read the sender from the message in the inbox. Two kinds of queri
 * The query was rejected. Audits still list it after its message has been deleted from the inbox.
 """
 
-from __future__ import annotations
-
 from handlers.context import AnyContext
 from handlers.outcomes import Done, Outcome, Refuse
 from handlers.patients.views import identify_viewer

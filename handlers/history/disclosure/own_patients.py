@@ -4,8 +4,6 @@ Namesakes are different people with the same name and birth date. Until an admin
 under which treatments and alerts are stored. So their fills must show who is meant.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable
 from datetime import date, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """Find the patient whom a request for a report means (rules 82, 105)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Collection, Sequence
 from dataclasses import dataclass, replace

@@ -4,8 +4,6 @@ A clinician's report lists the other records. An investigator or a patient must 
 administrator who approves the request, or makes the copy, is told instead, and can decide the match first.
 """
 
-from __future__ import annotations
-
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Store a new request for a report, and find the earlier one that a message repeats or names (rules 24, 112)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Choose the text of a reply that has no report (rules 83, 87)."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from handlers.patients.candidates import LISTED_MAX

@@ -4,8 +4,6 @@ Within a request, a number always means the same person. For example, a search l
 The report then offers 2 again as a similar person, and calls a further one 3.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterable, Mapping
 from datetime import timedelta

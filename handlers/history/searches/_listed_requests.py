@@ -1,7 +1,5 @@
 """Describe requests for patient reports as a user's list shows them (rule 114)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Mapping, Sequence
 from operator import itemgetter

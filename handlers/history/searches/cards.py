@@ -4,8 +4,6 @@ A roster is a list of cards that the registry sends; an administrator can also l
 messages, or batches, that have the same ``as_of`` time. Only hashes of the number and the birth date are stored.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import replace
 from datetime import date

@@ -1,7 +1,5 @@
 """Requests of investigators: an administrator decides, then the investigator collects the report (rules 96, 97)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 from handlers.context import HandlerContext

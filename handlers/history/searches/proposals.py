@@ -4,8 +4,6 @@ Both are stored as proposals. A match proposes to merge two patients. A mix-up (
 records of one patient that may be two people's.
 """
 
-from __future__ import annotations
-
 import sys
 from collections.abc import Sequence
 from datetime import date

@@ -1,7 +1,5 @@
 """List earlier requests for patient reports, and reopen their stored replies (rules 112, 114)."""
 
-from __future__ import annotations
-
 import json
 import sys
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Decide whether an investigator's request still has a purpose, and when to remind of an approved one (rules 96, 97)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Final
 

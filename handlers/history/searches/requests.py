@@ -4,8 +4,6 @@ A search that matches one person exactly releases that person's fills in a repor
 list of candidates, from which the user chooses in a second message.
 """
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

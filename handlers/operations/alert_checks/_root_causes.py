@@ -1,7 +1,5 @@
 """Replace the advice to start a process where that would not help, because something that the process needs is failing."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final

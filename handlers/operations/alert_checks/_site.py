@@ -1,7 +1,5 @@
 """Alert on what the status does not include. Each check takes the result of one further query."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import date, datetime, timedelta
 

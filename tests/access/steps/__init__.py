@@ -1,7 +1,5 @@
 """All steps, and the message types that need none."""
 
-from __future__ import annotations
-
 from tests.access.steps import (
     administration,
     changes,

@@ -1,7 +1,5 @@
 """Administrators decide about accounts and their eligibility (rules 8, 20 and 22)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Any
 

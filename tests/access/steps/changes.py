@@ -1,7 +1,5 @@
 """Changes to an account that need an administrator's approval (rule 125). An account has one such request at a time."""
 
-from __future__ import annotations
-
 from messages.account import (
     AccountChangeDecided,
     AccountChangeWithdrawn,

@@ -1,7 +1,5 @@
 """Time passes, and delayed messages arrive."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import date, timedelta
 from typing import Any

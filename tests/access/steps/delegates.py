@@ -1,7 +1,5 @@
 """Delegates and supervisors make and end their links (rules 7 and 23)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 from messages.approval import ApprovalSupervisorDecided

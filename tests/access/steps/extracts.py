@@ -1,7 +1,5 @@
 """The previous system's extract is imported, and later repeated or replaced by a final one (rule 130)."""
 
-from __future__ import annotations
-
 from messages.import_ import ImportAccounts, ImportDelegates, ImportDispensers
 from tests.access.cast import Account
 from tests.access.steps.pharmacies import choose_contact, find_pharmacy, works_at_pharmacy, write_entry

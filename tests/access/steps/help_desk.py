@@ -1,7 +1,5 @@
 """People open tickets and file complaints (rules 25 and 70 to 75). These decide no access, so they are never delayed."""
 
-from __future__ import annotations
-
 from messages.conduct import ConductOutcomeRecorded, ConductReported
 from messages.ticket import TicketAnswered, TicketOpened, TicketRecategorised, TicketReplyReceived, TicketResolved
 from tests.access.cast import Account, Ticket

@@ -1,7 +1,5 @@
 """The licensing office reports on credentials, by message and by list (rule 21)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 from messages.account import AccountRenewalRecorded

@@ -1,7 +1,5 @@
 """An agency sends rosters, its officers work on cases, and users get patient reports (rules 8, 24 and 94 to 99)."""
 
-from __future__ import annotations
-
 from messages.approval import ApprovalAgencyListReceived, ApprovalTrainingCompleted
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequested
 from messages.review import ReviewCaseClosed, ReviewCaseOpened

@@ -1,7 +1,5 @@
 """Administrators and other systems change who may submit for a pharmacy (rule 61), and a pharmacy submits fills."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from messages.dispensation import DispensationRecordSubmitted

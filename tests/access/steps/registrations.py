@@ -1,7 +1,5 @@
 """People apply for an account, and administrators decide (rules 1 to 13)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from hashlib import sha256
 

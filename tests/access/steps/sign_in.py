@@ -1,7 +1,5 @@
 """Users change their password, their authenticator app and their email address (rules 22, 36 and 122)."""
 
-from __future__ import annotations
-
 from base64 import b32encode
 from datetime import timedelta
 from typing import Any

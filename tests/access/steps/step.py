@@ -1,7 +1,5 @@
 """Declare the steps from which stories are made."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 

@@ -1,7 +1,5 @@
 """Accounts on both databases: all statements once, and two changes at the same moment."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from dataclasses import dataclass

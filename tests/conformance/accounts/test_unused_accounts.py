@@ -1,7 +1,5 @@
 """Reminders to supervisors end after three, and administrators can find the accounts that nobody uses (rules 22, 23)."""
 
-from __future__ import annotations
-
 import json
 from collections import Counter
 from datetime import date, timedelta

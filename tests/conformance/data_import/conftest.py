@@ -1,7 +1,5 @@
 """Run `pmp import fills` in front of the real handlers, with small batches and pages."""
 
-from __future__ import annotations
-
 from contextlib import nullcontext
 
 import pytest

@@ -1,7 +1,5 @@
 """Imported fills: what is stored, what is refused, and who wins. On both stores."""
 
-from __future__ import annotations
-
 import csv
 import gzip
 import io

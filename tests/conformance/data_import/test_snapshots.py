@@ -1,7 +1,5 @@
 """A table of fills is a snapshot: `pmp import fills` in front of the real handlers, on both stores."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from datetime import UTC, date, datetime, timedelta

@@ -1,7 +1,5 @@
 """A patient report warns of recent missing days, and keeps older ones in the pharmacy's row (rule 42)."""
 
-from __future__ import annotations
-
 import pytest
 
 from frontends.patient_report.gaps import describe_reported_days, list_older_missing_days

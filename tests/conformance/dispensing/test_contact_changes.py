@@ -1,7 +1,5 @@
 """Every change of a dispenser's contacts is recorded and announced, and nothing else is (rule 61)."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.outcomes import Done

@@ -1,7 +1,5 @@
 """A patient report has the newest phone numbers and addresses that were reported (rule 88)."""
 
-from __future__ import annotations
-
 import pytest
 
 from tests.helpers.asap_writer import Dispensing

@@ -1,7 +1,5 @@
 """Administrators replace or confirm a pharmacy's contact who has lost access or changed address (rule 61). On both databases."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 from itertools import count

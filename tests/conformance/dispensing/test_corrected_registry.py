@@ -1,7 +1,5 @@
 """When a wrong entry in the pharmacy registry is corrected, the duties that it had hidden come back (rules 42 and 43)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """Methadone for dependence is a sign of a program even if it was stored before there was a drug table (rule 98)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

@@ -1,7 +1,5 @@
 """An open error belongs to its pharmacy, although one of its numbers is unregistered or mistyped (rules 42, 47, 48)."""
 
-from __future__ import annotations
-
 from functools import partial
 
 import pytest

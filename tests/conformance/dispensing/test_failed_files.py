@@ -1,7 +1,5 @@
 """A file that failed completely is followed up like a record with an error (rule 47)."""
 
-from __future__ import annotations
-
 import gzip
 
 import pytest

@@ -1,7 +1,5 @@
 """Administrators see the dispensers with the most fills at risk first, and low-volume ones on a standing list (rule 42)."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.import_ import ImportFills

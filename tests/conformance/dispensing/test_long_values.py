@@ -90,7 +90,7 @@ def as_json_record(number, odd):
         part[name] = value[:200]
     try:
         return DispensationRecordSubmitted.model_validate_json(json.dumps(record))
-    except (ValidationError, Invalid):
+    except ValidationError, Invalid:
         return None
 
 

@@ -1,7 +1,5 @@
 """A dispenser that has nothing to report in this state is exempt until its next fill (rule 43). June 1, 2026 is a Monday."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

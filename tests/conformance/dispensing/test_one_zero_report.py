@@ -1,7 +1,5 @@
 """One zero report covers all missing days, but none whose records may still come (rule 42). June 1, 2026 is a Monday."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import ValidationError
 

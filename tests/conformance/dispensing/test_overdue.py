@@ -1,7 +1,5 @@
 """Overdue dispensers, after reports, zero reports, exemptions and closings, on both stores (rules 42, 43)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date

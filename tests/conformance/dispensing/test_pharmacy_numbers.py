@@ -1,7 +1,5 @@
 """A pharmacy is found by any number under which its records are stored, and the match says what kind it is (rule 48)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from functools import partial
 

@@ -1,7 +1,5 @@
 """At a busy pharmacy, a record with a date sold reports only that date (rule 42). June 1, 2026 is a Monday."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """A dispenser has several contacts, and administrators change and list the register (rules 42, 47, 61)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 

@@ -3,8 +3,6 @@
 The calendar is June 2026. The 1st is a Monday, and Friday the 19th is a holiday.
 """
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import timedelta

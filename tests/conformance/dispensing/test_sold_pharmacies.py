@@ -1,7 +1,5 @@
 """A pharmacy keeps its records when one of its numbers changes, and nobody else reaches them (rules 48, 49 and 98)."""
 
-from __future__ import annotations
-
 import json
 from base64 import b64encode
 

@@ -1,7 +1,5 @@
 """A registered program's methadone and buprenorphine are treatment in doses, reviews and alerts alike (rule 43)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

@@ -1,7 +1,5 @@
 """Any sign of an opioid treatment program protects its fills, and only an explicit decision ends that (rule 98)."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import date

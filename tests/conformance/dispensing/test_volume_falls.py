@@ -3,8 +3,6 @@
 The calendar begins on Monday, June 1, 2026. The week under test is June 29 to July 5, whose Friday is a holiday.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.outcomes import DONE

@@ -1,7 +1,5 @@
 """Every step in every state of a ticket and of a misconduct case, on both stores."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Several machines run the same sweep, on both stores."""
 
-from __future__ import annotations
-
 import asyncio
 from datetime import UTC, date, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """Build a patient report directly from the store, without a request."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The names, addresses and identity documents of made-up patients."""
 
-from __future__ import annotations
-
 from handlers.patients.keys import Person, patient_key
 from messages.history import IdentityDocument
 

@@ -1,7 +1,5 @@
 """The acceptance scenarios of patients' histories, in the words of their specification, on both stores."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from datetime import date, timedelta

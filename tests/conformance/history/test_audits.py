@@ -1,7 +1,5 @@
 """Administrators find who looked, by user and by patient (rules 114, 124)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

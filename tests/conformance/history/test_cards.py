@@ -1,7 +1,5 @@
 """The marijuana registry learns whether a card is valid, and nothing else (rules 9, 101)."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, timedelta
 from pathlib import Path

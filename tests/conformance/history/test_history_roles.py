@@ -1,7 +1,5 @@
 """What the other roles get: administrators, medical examiners, prescribers about themselves, and patients (rules 99–104)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from functools import partial
 from typing import Any

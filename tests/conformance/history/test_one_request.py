@@ -1,7 +1,5 @@
 """A portal reads one request, whoever sent it, and what the user can still do with it (rules 28, 83, 112, 114)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -4,8 +4,6 @@ The story alone says which fills are protected, and which are treatment, without
 It never asks the system.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, timedelta
 from itertools import count

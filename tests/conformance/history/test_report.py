@@ -1,7 +1,5 @@
 """A patient's prescription history, from the records as they were sent (rules 88 to 93, 98)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The rows of docs/waits.md about investigators' requests: the person acts, overlooks or has left."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.account import AccountDeactivated

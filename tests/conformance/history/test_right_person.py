@@ -1,7 +1,5 @@
 """Namesakes, split records and animals, on both stores (rules 82, 85). All people are made up."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """An administrator learns of a probably split history, and an investigator or a patient learns nothing of it (rule 85)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

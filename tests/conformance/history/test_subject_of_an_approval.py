@@ -1,7 +1,5 @@
 """An approval covers one patient or prescriber, and a report on an NPI has every visible fill with it (rules 97, 98, 114)."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, timedelta
 from functools import partial

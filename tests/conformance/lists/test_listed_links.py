@@ -1,7 +1,5 @@
 """Every link that the list ``delegates`` shows can be decided, confirmed and ended (rules 7, 23)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

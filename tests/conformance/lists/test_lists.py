@@ -1,7 +1,5 @@
 """Each person reads the lists that our emails speak of, and nobody reads those of others."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from dataclasses import replace

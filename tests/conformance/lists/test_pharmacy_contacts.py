@@ -1,7 +1,5 @@
 """Two pharmacies share a sender. Each contact reads and changes her own pharmacy's records only (rules 47, 61)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 

@@ -1,7 +1,5 @@
 """Count a quarter day by day, from the definitions in ``docs/measures.md``. It uses no code of the product."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, timedelta
 from fractions import Fraction

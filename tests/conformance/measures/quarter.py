@@ -1,7 +1,5 @@
 """Make up the fills of 2026-Q1, with drugs whose MME are easy to work out."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from functools import partial
 

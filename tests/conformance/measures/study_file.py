@@ -1,7 +1,5 @@
 """Run `pmp export study`, and query its file as an analyst would."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """A quarter's figures on cases worked out by hand, what they cannot know, and `pmp measures` (rule 126)."""
 
-from __future__ import annotations
-
 import stat
 from datetime import UTC, datetime
 

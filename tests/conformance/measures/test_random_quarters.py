@@ -1,7 +1,5 @@
 """The measures of a random quarter equal a slow, plain count by days (rule 126)."""
 
-from __future__ import annotations
-
 from fractions import Fraction
 from random import Random
 

@@ -1,7 +1,5 @@
 """`pmp export study`: its rows and codes, what it keeps out of the file, and when it stops (rule 129)."""
 
-from __future__ import annotations
-
 import asyncio
 import errno
 import json

@@ -1,7 +1,5 @@
 """Plain SQL on a study's file gives the quarterly measures and Medicaid's annual report (rule 129)."""
 
-from __future__ import annotations
-
 import re
 from pathlib import Path
 from random import Random

@@ -1,7 +1,5 @@
 """A reminder is still true when it is sent, also after an outage of the mail server."""
 
-from __future__ import annotations
-
 import json
 from datetime import date
 from functools import partial

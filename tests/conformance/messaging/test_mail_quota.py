@@ -1,7 +1,5 @@
 """Reminders and invitations go last, the most urgent first, and never use up the mail service's daily quota."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import UTC, datetime, timedelta

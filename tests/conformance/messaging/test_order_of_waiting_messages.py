@@ -1,7 +1,5 @@
 """Messages that wait for a ticket run in the order of their arrival, also with several workers, on both stores."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor

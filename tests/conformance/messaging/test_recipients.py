@@ -1,7 +1,5 @@
 """Limits for emails to one recipient, on both stores. No email is lost."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """A retried, replayed or woken message undoes no decision that was received later, and loses nothing else (rule 20)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """Store the causes of operator alerts."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from store.contract import Transaction

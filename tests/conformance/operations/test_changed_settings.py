@@ -1,7 +1,5 @@
 """Each row of the table in docs/operations/settings.md, with a story in which the setting changes or is wrong for a day."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import date, timedelta

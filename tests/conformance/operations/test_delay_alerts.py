@@ -1,7 +1,5 @@
 """Whenever prescribers are warned of a delay or a job waits, one alert names the cause."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Operators find messages by ticket, registration or file, because callers do not know message ids."""
 
-from __future__ import annotations
-
 import pytest
 
 from store.contract import Store, Transaction

@@ -1,7 +1,5 @@
 """Processes say that they run and what they did. Several of them add to the same numbers."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 from store.contract import Store, Transaction

@@ -1,7 +1,5 @@
 """Scheduled jobs learn whose messages we hold, and since when."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from datetime import date, timedelta
 

@@ -1,7 +1,5 @@
 """While no worker runs, jobs blame nobody whose message may be waiting in RabbitMQ."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
 

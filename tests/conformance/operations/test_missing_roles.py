@@ -1,7 +1,5 @@
 """A role that is missing from the roles file is named, and one person's data costs nobody else anything."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

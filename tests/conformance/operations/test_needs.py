@@ -1,7 +1,5 @@
 """One list says what needs a person. Each need appears when it must, and never while all runs well."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """What operators open is fast with ten million messages: no query reads a whole large table."""
 
-from __future__ import annotations
-
 import re
 import sqlite3
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The sweeps of the quarters' figures: what they store and send, and that they do it once."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from contextlib import suppress

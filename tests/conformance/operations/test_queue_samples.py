@@ -1,7 +1,5 @@
 """A queue's sample says whether it keeps up, and its watermark never claims too much."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 
 import pytest

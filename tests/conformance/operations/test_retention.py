@@ -1,7 +1,5 @@
 """Old data is deleted in small parts. All other data stays, and every message still counts. On both stores."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta

@@ -1,7 +1,5 @@
 """A search finds what a plain filter over all messages finds, page by page, and says when it was cut short."""
 
-from __future__ import annotations
-
 import random
 from datetime import timedelta
 from itertools import product

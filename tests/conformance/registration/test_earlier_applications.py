@@ -1,7 +1,5 @@
 """An administrator sees an applicant's earlier revocation, suspension or rejection (rule 6)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

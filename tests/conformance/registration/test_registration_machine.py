@@ -1,7 +1,5 @@
 """Every step of a registration in every state, on both databases."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from datetime import timedelta
 from functools import partial

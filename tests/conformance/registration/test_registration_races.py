@@ -1,7 +1,5 @@
 """Several processes change one registration at the same moment, on both databases."""
 
-from __future__ import annotations
-
 import asyncio
 from functools import partial
 

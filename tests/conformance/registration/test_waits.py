@@ -1,7 +1,5 @@
 """The rows of docs/waits.md about registrations, delegates and account changes: the person acts, overlooks or has left."""
 
-from __future__ import annotations
-
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import replace
 from datetime import timedelta

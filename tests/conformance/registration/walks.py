@@ -1,7 +1,5 @@
 """Bring a registration into any of its states."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from datetime import timedelta

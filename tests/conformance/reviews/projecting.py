@@ -1,7 +1,5 @@
 """Run or interrupt the projection of treatments, and read its result."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
@@ -11,7 +9,7 @@ from typing import Any
 from handlers.patients.keys import Person, patient_key
 from store.contract import Store, Transaction
 from store.reviews import projection_progress
-from tests.helpers.databases import FaultyStore, T, rows
+from tests.helpers.databases import FaultyStore, rows
 from tests.helpers.records import NOW, PROGRAMME
 from workers.projection.projection import TreatmentsProjection
 
@@ -50,7 +48,7 @@ class Sleeper(FaultyStore):
 
     meanwhile: Callable[[], Awaitable[None]] | None = None
 
-    async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+    async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Read, then sleep."""
         found = await self.store.read(unit)
         if isinstance(found, projection_progress.Page) and self.meanwhile is not None:

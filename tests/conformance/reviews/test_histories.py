@@ -3,8 +3,6 @@
 A few histories are enough here. ``python -m tests.conformance.histories 5000`` runs many.
 """
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.reviews import projection

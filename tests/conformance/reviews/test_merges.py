@@ -1,7 +1,5 @@
 """Undoing merges gives every patient key back to the person to whom it belonged before (rule 119)."""
 
-from __future__ import annotations
-
 from random import Random
 from typing import cast
 

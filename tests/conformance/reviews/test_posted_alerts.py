@@ -1,7 +1,5 @@
 """Alerts about patients as administrators see them (rule 28), and the days that a sweep tells of, on both engines."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 
 from messages.patient import PatientAlertPosted

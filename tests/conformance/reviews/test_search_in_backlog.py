@@ -1,7 +1,5 @@
 """A backlog is read in several steps and written in several transactions. Other things happen in between."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Two persons of equal names, birth date and sex: told apart and joined again, on both engines, whatever comes when."""
 
-from __future__ import annotations
-
 import asyncio
 from random import Random
 

@@ -1,7 +1,5 @@
 """Treatments follow the records whatever happens to them, on both engines; each test says what might be missed."""
 
-from __future__ import annotations
-
 import asyncio
 from dataclasses import replace
 from datetime import date, timedelta

@@ -3,8 +3,6 @@
 A row maps the field with the acting person to the sorts of people who may act in it. `people.py` describes the sorts.
 """
 
-from __future__ import annotations
-
 PRESCRIBERS = {"physician", "veterinarian"}  # rule 7: they may have delegates, and a resident may not
 CLINICIANS = PRESCRIBERS | {"resident", "pharmacist", "delegate"}  # rules 94, 95
 WITH_CASE = {"officer", "examiner"}  # rules 8, 24, 99

@@ -1,7 +1,5 @@
 """One person of every sort that the rules tell apart. The sort is the id, and the address is `<sort>@example.org`."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

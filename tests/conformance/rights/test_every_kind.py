@@ -1,7 +1,5 @@
 """Every kind and every list is tried by every sort of person, through the real handlers."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 import pytest

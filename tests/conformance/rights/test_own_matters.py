@@ -1,7 +1,5 @@
 """Whom a decision is about, and what the site's settings add to the rights of staff."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """A message that is sent again brings no report and no login after the right has ended, and always leaves a trace."""
 
-from __future__ import annotations
-
 import json
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """Make the message of any kind for any sort of person, and try it without a lasting effect."""
 
-from __future__ import annotations
-
 import json
 from datetime import timedelta
 from functools import cache

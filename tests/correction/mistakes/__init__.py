@@ -5,8 +5,6 @@ A mistake is a function that changes a ``Story``. It adds the wrong step and the
 To add a module, list it in ``FAMILIES``.
 """
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 
 from tests.correction.mistakes import (

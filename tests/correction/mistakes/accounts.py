@@ -1,7 +1,5 @@
 """An administrator makes a wrong decision about an account, and reverses it (rules 20 and 125)."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from messages import account as a

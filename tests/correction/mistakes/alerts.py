@@ -1,7 +1,5 @@
 """A typo hides a patient's first clinical alert. Its email is due once the record is revised."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from tests.correction.story import OXYMORPHONE, Story

@@ -1,7 +1,5 @@
 """A file does not arrive as it should. The remedies are in docs/publishing/pharmacy-files.md."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """An import of fills is wrong. The remedies are in "The last days" in docs/operations/switching.md."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

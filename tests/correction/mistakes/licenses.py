@@ -1,7 +1,5 @@
 """An operator loads a license list that is old or incomplete, and then the current one (rule 21)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 from functools import partial
 

@@ -1,7 +1,5 @@
 """The mail server loses its list of users twice, and an operator repairs it and retries the waiting emails."""
 
-from __future__ import annotations
-
 from functools import partial
 
 from messages.mail import MailBounced

@@ -1,7 +1,5 @@
 """Two strangers are merged. The remedies are in docs/matching.md."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 from functools import partial

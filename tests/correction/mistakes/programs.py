@@ -1,7 +1,5 @@
 """An administrator marks a pharmacy as an opioid treatment program, and takes that back (rules 43 and 98)."""
 
-from __future__ import annotations
-
 from datetime import date
 from functools import partial
 

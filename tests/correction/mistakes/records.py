@@ -1,7 +1,5 @@
 """A record has a wrong value. The remedies are in "Revise or void a record" in docs/publishing/pharmacy-files.md."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Awaitable, Callable
 from dataclasses import replace

@@ -3,8 +3,6 @@
 It is the negligent pharmacy, so its follow-ups must be back afterward.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from functools import partial
 

@@ -1,7 +1,5 @@
 """A pharmacy is sold on both sites, and gets a new DEA number (rule 48)."""
 
-from __future__ import annotations
-
 from messages.dispenser import DispenserChanged
 from tests.correction.story import LAST_REMEDY_DAY, Story, registry_entry
 from tests.simulation.story.cast import with_check

@@ -3,8 +3,6 @@
 Each patient has an alert that the prescriber has viewed. The mistakes change none of the fills, so it must still be viewed.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 from functools import partial

@@ -1,7 +1,5 @@
 """Send the same records as an ASAP file, as JSON or in an import."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Awaitable, Callable, Sequence

@@ -1,7 +1,5 @@
 """The differences that a rule or the manual intends, for the rows of both tables."""
 
-from __future__ import annotations
-
 from unittest.mock import ANY
 
 from tests.correction.differences import RightDifference

@@ -1,7 +1,5 @@
 """The people, dispensers and records of the tables' story, each in its usual form."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from datetime import date

@@ -1,7 +1,5 @@
 """Play a row of a table, and compare what users see with the usual story."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """One week of a small state, and the ways in which a row of the tables can tell it differently."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Read the correction test's views, and also FHIR, the search audits and law enforcement's report."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Callable

@@ -1,7 +1,5 @@
 """A report's page, its FHIR form and its EHR view agree with the reply: in the fills, the dose, the warnings and the review."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from functools import cache

@@ -1,7 +1,5 @@
 """Missing days and open errors follow from what a pharmacy has sent."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import AsyncIterator, Iterable, Iterator
 from datetime import date

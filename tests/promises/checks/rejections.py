@@ -1,7 +1,5 @@
 """A patient report warns of a rejected record for exactly as long as it is awaited (rules 47, 93)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 
 from messages.history_report import Caution

@@ -1,7 +1,5 @@
 """A patient report has the right fills, and does not contradict itself."""
 
-from __future__ import annotations
-
 from messages.history_report import HistoryReport
 from tests.promises import exceptions
 from tests.promises.cast import ADMINISTRATOR, MME_PER_MG

@@ -1,7 +1,5 @@
 """Some events change nothing that users see."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection
 from typing import Any
 

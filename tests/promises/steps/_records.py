@@ -1,7 +1,5 @@
 """Write the ASAP fields of a record from its form."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from tests.promises.cast import DRUGS, PATIENTS, PRESCRIBERS, RESIDENT, SUFFIX, dea_of, misspell, npi_of

@@ -1,7 +1,5 @@
 """Prescribers get other names, numbers and accounts."""
 
-from __future__ import annotations
-
 from typing import Any
 
 from tests.helpers.people import PRESCRIBER

@@ -1,7 +1,5 @@
 """Pharmacies report fills, and correct them."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import replace
 from datetime import datetime

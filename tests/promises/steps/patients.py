@@ -1,7 +1,5 @@
 """Users search for patients, and administrators decide who is who."""
 
-from __future__ import annotations
-
 from typing import Any, Literal, NamedTuple
 
 from handlers.patients.keys import Person, patient_key, split_patient_id

@@ -1,7 +1,5 @@
 """Pharmacies report days without fills, and their entries in the registry change."""
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """The site's settings, and time."""
 
-from __future__ import annotations
-
 from tests.promises.diary import DAY
 from tests.promises.world import World
 

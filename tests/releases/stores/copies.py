@@ -16,8 +16,6 @@ and ``format17`` from release 0.16.0 (3da820ba).
             await site.project()
 """
 
-from __future__ import annotations
-
 from tests.helpers.seeds import SerialNumbers
 import json
 import lzma

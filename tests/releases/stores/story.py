@@ -3,8 +3,6 @@
 All people are made up. Messages are plain JSON, so every release can read the story.
 """
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from hashlib import sha256
 from pathlib import Path

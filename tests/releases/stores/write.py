@@ -7,8 +7,6 @@ It needs ``pg_dump``, but no broker. For each engine it writes ``NAME/ENGINE.xz`
 release has told its users. ``NAME/notices.json`` has the facts of its e-mails.
 """
 
-from __future__ import annotations
-
 import asyncio
 import json
 import lzma

@@ -1,7 +1,5 @@
 """The days after the modeled month: errands on the first, incidents and remedies on the second, and a last look on the third."""
 
-from __future__ import annotations
-
 from tests.simulation.checks import Check
 from tests.simulation.closing.facts import Facts
 from tests.simulation.closing.incidents import cause_incidents, remedy_incidents

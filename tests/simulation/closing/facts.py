@@ -4,8 +4,6 @@ Each method returns everything that could rightly be a task. The program's grace
 a task is false only if nothing in the story gives cause for it.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from collections.abc import Iterator
 from dataclasses import dataclass

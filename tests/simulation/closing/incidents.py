@@ -1,7 +1,5 @@
 """An afternoon that does need an operator. Each incident must raise its alert, and the runbook's remedy must end it."""
 
-from __future__ import annotations
-
 from frontends.cli.operators.dead_letters import discard
 from messages.dispensation import DispensationUploadsDelayed
 from tests.simulation.checks import Check, compared

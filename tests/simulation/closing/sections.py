@@ -1,7 +1,5 @@
 """For each section of the administrators' task list: which of its rows are true, and the remedy that the section names."""
 
-from __future__ import annotations
-
 from collections.abc import Awaitable, Callable, Collection, Mapping
 from dataclasses import dataclass
 from itertools import groupby

@@ -1,7 +1,5 @@
 """Compare the administrators' task list with the story, and work it off."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field
 

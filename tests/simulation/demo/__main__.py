@@ -1,7 +1,5 @@
 """Play the demo: `make demo`."""
 
-from __future__ import annotations
-
 from frontends.cli.app import load_environment_settings
 from frontends.cli.output import print_line
 from tests.simulation.command import run

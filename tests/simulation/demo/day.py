@@ -1,7 +1,5 @@
 """The story of the demo's day. The people, their messages and the files are those of the simulation."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, replace
 

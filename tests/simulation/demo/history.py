@@ -1,7 +1,5 @@
 """Pharmacies report one patient's prescriptions, and a doctor requests the patient report (rules 80 to 93)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Mapping

@@ -1,7 +1,5 @@
 """Follow one doctor through the system's main job, and check each of its five steps."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass

@@ -1,7 +1,5 @@
 """Play the demo: publish the day's messages, kill a worker in the middle, advance the clock, and check the result."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Sequence

@@ -4,8 +4,6 @@ Run as a module, this file is one of them. It reads its settings from standard i
 process stays behind, however the demo ends.
 """
 
-from __future__ import annotations
-
 import asyncio
 import os
 import pickle

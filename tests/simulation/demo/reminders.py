@@ -3,8 +3,6 @@
 Only those two scheduled jobs run. The others would add hundreds of emails about months in which no pharmacy reported.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from datetime import date, datetime, time, timedelta
 from functools import partial

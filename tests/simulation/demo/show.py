@@ -1,7 +1,5 @@
 """Tell a newcomer what happened in the demo, in at most 90 lines of 100 columns."""
 
-from __future__ import annotations
-
 import textwrap
 from collections import Counter
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """Copy a database while the site runs, and put the copy in its place after a loss."""
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import shutil

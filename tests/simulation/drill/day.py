@@ -1,7 +1,5 @@
 """The day after the month. It has what is hard to recover: links, numbers of proposals, and histories."""
 
-from __future__ import annotations
-
 from collections.abc import Coroutine
 from dataclasses import dataclass, field
 from datetime import date

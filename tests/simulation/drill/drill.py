@@ -1,7 +1,5 @@
 """The steps of the drill, as docs/operations/backup.md has them."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

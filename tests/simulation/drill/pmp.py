@@ -1,7 +1,5 @@
 """Run a command of `pmp` in its own process, with the settings and at the time of the simulation."""
 
-from __future__ import annotations
-
 import asyncio
 import pickle
 import sys

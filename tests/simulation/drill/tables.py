@@ -1,7 +1,5 @@
 """Compare a recovered database with the lost one. Every table is compared, unless it is named here with a reason."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterator, Mapping
 

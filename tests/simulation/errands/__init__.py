@@ -3,8 +3,6 @@
 An errand is a function with ``@errand`` in any module of this package. It fails if one of its messages is not accepted.
 """
 
-from __future__ import annotations
-
 import importlib
 import pkgutil
 from collections.abc import Awaitable, Callable

@@ -1,7 +1,5 @@
 """Changes of accounts, multi-factor authentication, and sessions (rules 120 to 125)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from messages import account as a

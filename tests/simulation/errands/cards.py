@@ -1,7 +1,5 @@
 """Medical marijuana cards (rule 101)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from messages.card import Card, CardChecked, CardListLoaded, CardRosterReceived, CardUnlistedEnded

@@ -1,7 +1,5 @@
 """Errands about documents: the terms of use, and an applicant's file."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """A late part of the previous system's data (rule 130)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 from messages import import_ as i

@@ -1,7 +1,5 @@
 """The registrations of three prescribers expire together, while the license list is old (rules 6 and 21)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from messages.account import AccountRenewalRecorded

@@ -1,7 +1,5 @@
 """Patient reports, audits of searches, and decisions about who is who (rules 80 to 124)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date
 

@@ -1,7 +1,5 @@
 """What a pharmacy's contact does in the portal, and changes of its data submitters (rules 42, 47 and 61)."""
 
-from __future__ import annotations
-
 from messages import dispenser as d
 from messages.dispensation import DispensationFileUploaded, DispensationZeroReported
 from tests.helpers.asap_writer import Dispensing, write_transaction

@@ -1,7 +1,5 @@
 """The rules of the programme in slow and simple Python. Nothing is shared with handlers or store, and nothing is precomputed."""
 
-from __future__ import annotations
-
 from tests.simulation.model.month import Month
 
 __all__ = ["Month"]

@@ -1,7 +1,5 @@
 """Logins, passwords, addresses and terms (rules 22, 26 and 30 to 37)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 

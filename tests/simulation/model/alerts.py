@@ -1,7 +1,5 @@
 """Thresholds that the records of a patient cross, day by day (rule 29)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, timedelta

@@ -1,7 +1,5 @@
 """The state of the model: registrations, accounts, links, and the notices that must exist."""
 
-from __future__ import annotations
-
 from collections import Counter
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta

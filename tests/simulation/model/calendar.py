@@ -1,7 +1,5 @@
 """The model's own calendar: a list of holidays, and one day or minute after the other."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 from zoneinfo import ZoneInfo
 

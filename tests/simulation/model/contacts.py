@@ -1,7 +1,5 @@
 """Changes of a pharmacy's contact (rule 61)."""
 
-from __future__ import annotations
-
 from messages.dispenser import DispenserChanged
 from tests.simulation.model.reporting import Reporting
 from tests.simulation.sent import SentMessage

@@ -1,7 +1,5 @@
 """The part of the model that handles each message."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from functools import partial

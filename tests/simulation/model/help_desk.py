@@ -1,7 +1,5 @@
 """Tickets with their targets, and misconduct cases (rules 25, 64 and 70 to 75)."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

@@ -1,7 +1,5 @@
 """People with a CSP registration but without an account (rule 5)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime

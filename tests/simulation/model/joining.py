@@ -1,7 +1,5 @@
 """Registrations, from the form to the decision (rules 1 to 14)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta

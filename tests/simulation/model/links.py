@@ -1,7 +1,5 @@
 """Links between delegates and supervisors (rule 23)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime
 

@@ -1,7 +1,5 @@
 """The headings of the administrators' daily email, with the number of lines under each (rule 11)."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 
 from tests.simulation.model.book import ENDED

@@ -1,7 +1,5 @@
 """The whole model. It gets the same messages as the system, and runs the sweeps at the same hours."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import date, datetime, time, timedelta

@@ -1,7 +1,5 @@
 """Patients that administrators merged or split: several names can stand for one patient."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from messages.patient import PatientMerged, PatientSplit

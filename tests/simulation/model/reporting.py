@@ -1,7 +1,5 @@
 """Records and files of dispensers, with deadlines, errors and reports (rules 40 to 49)."""
 
-from __future__ import annotations
-
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass, field
 from datetime import date, datetime

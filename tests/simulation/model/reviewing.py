@@ -1,7 +1,5 @@
 """Reviews, queries and alerts on patients (rules 24, 28 and 51 to 56)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Suspensions, credentials and their effect on links (rules 20 to 23)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date, datetime
 

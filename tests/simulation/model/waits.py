@@ -1,7 +1,5 @@
 """The schedule that registrations and link requests share (rule 12)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import date
 

@@ -1,7 +1,5 @@
 """The story of the month, made from a seed. It knows nothing of the system."""
 
-from __future__ import annotations
-
 import random
 
 from tests.simulation.story.accounts import accounts_of_the_month

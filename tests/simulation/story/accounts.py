@@ -1,7 +1,5 @@
 """Passwords, logins, suspensions, credentials, addresses, terms and links of the month (rules 20 to 37)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import datetime
 

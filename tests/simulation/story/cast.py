@@ -1,7 +1,5 @@
 """The people, patients and dispensers of a simulation, made up from a seed."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Random acts in the evening: anybody does anything to anyone."""
 
-from __future__ import annotations
-
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from datetime import datetime

@@ -1,7 +1,5 @@
 """Tickets, misconduct cases, bounces and wrong messages of the month (rules 25, 61 and 70 to 75)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Literal
 

@@ -1,7 +1,5 @@
 """Files and records of dispensers: daily, weekly, empty, wrong and corrected (rules 40 to 49)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field, replace

@@ -1,7 +1,5 @@
 """The steps of a registration, each as one function."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """Invitations, confirmations of links, and merged patients (rules 5, 23 and 28)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from messages.credential import CredentialRosterReceived, CspHolder

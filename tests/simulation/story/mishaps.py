@@ -3,8 +3,6 @@
 None of them is a matter for an operator.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from messages.dispenser import DispenserChanged

@@ -1,7 +1,5 @@
 """People who have access before the month begins, and people who register in it (rules 1 to 14)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 
 from tests.simulation.story.cast import (

@@ -1,7 +1,5 @@
 """Reviews, queries with and without a case, and alerts on patients (rules 24, 28 and 51 to 56)."""
 
-from __future__ import annotations
-
 from messages.patient import PatientAlertPosted, PatientAlertWithdrawn
 from messages.review import ReviewCaseClosed, ReviewCaseOpened, ReviewRecorded, ReviewRequested
 from tests.simulation.story.cast import EXAMINER, POLICE, REGISTRY, Cast, Patient, Person

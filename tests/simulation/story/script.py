@@ -1,7 +1,5 @@
 """The script: who publishes which message on which day and hour, in the time of Connecticut."""
 
-from __future__ import annotations
-
 import random
 from collections.abc import Sequence
 from dataclasses import dataclass, field

@@ -1,7 +1,5 @@
 """Play a bigger year: ``python -m tests.simulation.year --patients 2000 --prescribers 300 [--postgres] [--seed N]``."""
 
-from __future__ import annotations
-
 import logging
 import tempfile
 from contextlib import AsyncExitStack

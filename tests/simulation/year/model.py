@@ -1,7 +1,5 @@
 """The messages of the year. The simulation's model counts the review duties (rules 51 to 56) from it, anew each day."""
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """What the year's story says, as messages: the simulation's records with residents, compounds, animals and inpatients."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Any
 

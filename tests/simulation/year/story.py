@@ -1,7 +1,5 @@
 """A year of prescriptions and reviews, made from a seed."""
 
-from __future__ import annotations
-
 import random
 from dataclasses import dataclass, field, replace
 

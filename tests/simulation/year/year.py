@@ -1,7 +1,5 @@
 """Play the year day by day, and compare each morning's review digests with the model."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import math

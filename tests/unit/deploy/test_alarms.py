@@ -1,7 +1,5 @@
 """Prometheus rules and the Grafana dashboard name only metrics that exist. A mistyped name would be silent for ever."""
 
-from __future__ import annotations
-
 import json
 import re
 from pathlib import Path

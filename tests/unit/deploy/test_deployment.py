@@ -1,7 +1,5 @@
 """The files with which a site is installed fit the code."""
 
-from __future__ import annotations
-
 import os
 import re
 import tomllib

@@ -1,7 +1,5 @@
 """Every example of a setting in the manual works when it is pasted into the installed file."""
 
-from __future__ import annotations
-
 import re
 import tomllib
 from datetime import UTC, datetime

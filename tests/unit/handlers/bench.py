@@ -1,7 +1,5 @@
 """Run messages and sweeps through the production path on a real store, and render the emails that they queue."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass, field, replace
 from datetime import UTC, date, datetime

@@ -1,7 +1,5 @@
 """Fixtures that open a bench for handlers."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Nothing before the first day of duty is late or missed, and from that day on everything counts."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, date, datetime, timedelta
 

@@ -1,7 +1,5 @@
 """The time zone of the machine does not matter for passwords (rules 32–35)."""
 
-from __future__ import annotations
-
 import time
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta

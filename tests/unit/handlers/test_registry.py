@@ -1,7 +1,5 @@
 """Mistakes in the registration of handlers are found when the module is imported."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.registry import handles

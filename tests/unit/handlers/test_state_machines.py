@@ -1,7 +1,5 @@
 """The tables of states have every state and every step."""
 
-from __future__ import annotations
-
 from typing import get_args
 
 import pytest

@@ -1,7 +1,5 @@
 """The segments of an ASAP file do not depend on where a window ends."""
 
-from __future__ import annotations
-
 from messages.asap.frame import WINDOW_BYTES, open_frame
 
 

@@ -1,7 +1,5 @@
 """A line of only spaces counts as an empty one."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Read and write messages. An error says what is wrong, and contains no values."""
 
-from __future__ import annotations
-
 import gzip
 import hashlib
 import json

@@ -1,7 +1,5 @@
 """The envelope of a message, and how it is stored."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The list of all kinds of messages."""
 
-from __future__ import annotations
-
 import re
 
 import pytest

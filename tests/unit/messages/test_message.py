@@ -1,7 +1,5 @@
 """Field types, and the kind of a message."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from typing import Any
 

@@ -1,7 +1,5 @@
 """The description of a dead letter whose body has only brackets."""
 
-from __future__ import annotations
-
 from messages.redaction import describe_redacted_body
 
 

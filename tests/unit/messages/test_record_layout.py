@@ -1,7 +1,5 @@
 """Convert JSON records to ASAP 5.0 segments (rule 45)."""
 
-from __future__ import annotations
-
 import json
 from datetime import date
 from pathlib import Path

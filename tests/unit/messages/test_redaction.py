@@ -1,7 +1,5 @@
 """The structure of a body shows none of its values."""
 
-from __future__ import annotations
-
 from messages.redaction import describe_redacted_body
 
 

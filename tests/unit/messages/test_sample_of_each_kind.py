@@ -1,7 +1,5 @@
 """Read the sample of each kind, also with missing, repeated, unknown and wrong fields."""
 
-from __future__ import annotations
-
 import json
 import re
 from itertools import product

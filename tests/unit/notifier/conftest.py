@@ -1,7 +1,5 @@
 """The sender of all emails in these tests."""
 
-from __future__ import annotations
-
 import pytest
 
 from notifier.address import Sender

@@ -1,7 +1,5 @@
 """CSV files that are attached to emails (rule 47)."""
 
-from __future__ import annotations
-
 import csv
 import email
 import email.policy

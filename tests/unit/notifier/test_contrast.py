@@ -1,7 +1,5 @@
 """Every text of every email is easy to read, in light and in dark mode."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from html.parser import HTMLParser

@@ -1,7 +1,5 @@
 """Styles are put into the elements once for each structure. Each email still has its own texts and links."""
 
-from __future__ import annotations
-
 import html
 
 import css_inline

@@ -1,7 +1,5 @@
 """Emails in a folder instead of a mail server."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import stat

@@ -1,7 +1,5 @@
 """The result of an email depends only on the step and on the code of the server's answer."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

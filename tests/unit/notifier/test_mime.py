@@ -1,7 +1,5 @@
 """The content of an email, compared with how the standard library reads it."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 from email.header import decode_header, make_header

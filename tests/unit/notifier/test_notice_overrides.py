@@ -1,7 +1,5 @@
 """A site's own templates. Mistakes in them are found at the start."""
 
-from __future__ import annotations
-
 import shutil
 from datetime import UTC, datetime
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Every notice becomes a valid, safe and readable email."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta, timezone

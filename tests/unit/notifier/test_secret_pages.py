@@ -1,7 +1,5 @@
 """A site can move the pages whose links carry a secret, and the samples are as long as real links."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 import pytest

@@ -1,7 +1,5 @@
 """The name that this machine sends to the mail server."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.errors import Misconfigured

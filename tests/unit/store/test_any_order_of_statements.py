@@ -1,7 +1,5 @@
 """Records take effect in the order of their transactions, in whatever order they arrive (rule 49)."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections import Counter

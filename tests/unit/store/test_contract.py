@@ -1,7 +1,5 @@
 """The store keeps times as text. The texts have the same order as the times."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta, timezone
 
 from hypothesis import given

@@ -1,7 +1,5 @@
 """Test the hourly limit for emails to one person with many random emails."""
 
-from __future__ import annotations
-
 import random
 from datetime import UTC, datetime, timedelta
 from pathlib import Path

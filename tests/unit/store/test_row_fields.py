@@ -14,7 +14,7 @@ MOMENT = dt.datetime(2026, 6, 15, 12, tzinfo=dt.UTC)
 class Fill:
     filled_on: dt.date
     sold_on: Optional[dt.date]  # noqa: UP045
-    voided_at: "dt.datetime | None"
+    voided_at: dt.datetime | None
     is_late: bool
 
 

@@ -1,7 +1,5 @@
 """The columns and keys of tables are read from the migrations, and unfamiliar SQL is rejected."""
 
-from __future__ import annotations
-
 import pytest
 
 from store._tables import Table, parse_tables

@@ -1,7 +1,5 @@
 """A processor on a real store, its clock in the test's hands, and messages to bring it."""
 
-from __future__ import annotations
-
 import sqlite3
 from collections.abc import AsyncIterator, Iterator
 from concurrent.futures import ThreadPoolExecutor

@@ -1,7 +1,5 @@
 """What a site decides about its help desk is a setting: each target by itself, who is on call, and how much mail one gets."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

@@ -1,7 +1,5 @@
 """A misplaced variable or a misspelled check is reported with the nearest right name."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.asap.severities import validate_severities

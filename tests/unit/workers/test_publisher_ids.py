@@ -1,7 +1,5 @@
 """An id that AMQP has no room for is the caller's to mend, and no trouble of the broker's."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.errors import BrokerAway, Invalid

@@ -1,7 +1,5 @@
 """Who writes, in which language, and where answers go are settings (rules 27, 50)."""
 
-from __future__ import annotations
-
 import email
 import email.policy
 

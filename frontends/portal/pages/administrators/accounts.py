@@ -3,8 +3,6 @@
 Each action has a confirmation page that explains its effect, and sends one message to the back end.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from datetime import timedelta

@@ -1,7 +1,5 @@
 """Let administrators record the lists on which law enforcement agencies name the people who may get an account."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import dataclass
 from typing import Any, Final

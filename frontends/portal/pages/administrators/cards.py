@@ -5,8 +5,6 @@ To *end* a card, in the messages' words, is to deactivate it. The back end rejec
 step. ``as_of``, the time of the upload, identifies a list.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from typing import Final

@@ -1,7 +1,5 @@
 """Let administrators close the law enforcement case of a user who no longer has access (rule 104)."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Hidden, Text

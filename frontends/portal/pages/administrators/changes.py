@@ -5,8 +5,6 @@ professional identifiers such as the license, DEA, NPI and CSP (state controlled
 a second administrator's approval.
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final, get_args
 

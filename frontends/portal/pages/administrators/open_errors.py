@@ -3,8 +3,6 @@
 The field named "errors" has the open errors that are selected.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 from starlette.exceptions import HTTPException

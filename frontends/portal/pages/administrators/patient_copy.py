@@ -1,7 +1,5 @@
 """Let administrators produce the *patient's copy*: the report that a patient may request, with its access log (rule 104)."""
 
-from __future__ import annotations
-
 from hashlib import sha256
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Let administrators merge or separate patients' records, and reverse those decisions (rules 117 to 119)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from typing import Any, Final, NamedTuple

@@ -1,7 +1,5 @@
 """Let administrators maintain the register of dispensers: find, add, change, exempt and close them."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Approve a registration, together with the documents that are not accepted yet, and go on to the next one (rules 4, 6)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Sequence
 from typing import Final
 

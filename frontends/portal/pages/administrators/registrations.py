@@ -1,7 +1,5 @@
 """Let administrators find a registration (an application for an account), review its documents and decide it."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from typing import Any, Final, NamedTuple

@@ -3,8 +3,6 @@
 An audit may start from a complaint about misuse, whose reference is then in ``?case=``.
 """
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from typing import Any, Final

@@ -1,7 +1,5 @@
 """Let administrators decide who may submit files for a pharmacy, and who gets the status reports on a sender's files."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Hidden, Text

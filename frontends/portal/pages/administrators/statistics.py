@@ -1,7 +1,5 @@
 """Show administrators the program's statistics for recent quarters (rule 128). A *measure* is one statistic."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable
 from typing import Final
 

@@ -4,8 +4,6 @@ A ``Step`` is one action on a ticket, with its message class and form. Despite i
 tickets of all states.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.responses import Response

@@ -1,7 +1,5 @@
 """Let administrators publish the terms of use."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Checkbox, Date, Hidden, Text

@@ -4,8 +4,6 @@ Most rows link to a page on which the task is resolved. The rows of a section wi
 complete list instead.
 """
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from collections.abc import Iterable, Mapping

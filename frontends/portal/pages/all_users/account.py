@@ -1,7 +1,5 @@
 """Let users manage their own account: profile, employment and email address."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 
 from starlette.responses import Response

@@ -3,8 +3,6 @@
 A complaint opens a *conduct case*.
 """
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.exceptions import HTTPException

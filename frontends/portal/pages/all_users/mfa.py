@@ -5,8 +5,6 @@ code and no process stores a seed. A *setup ID* in a hidden field selects the se
 and random for each replacement.
 """
 
-from __future__ import annotations
-
 import base64
 import secrets
 from textwrap import wrap

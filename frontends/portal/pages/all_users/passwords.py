@@ -1,7 +1,5 @@
 """Let users reset a forgotten password, or change their current one."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Field, LinkSecret, Password, Text

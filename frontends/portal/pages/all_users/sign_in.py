@@ -1,7 +1,5 @@
 """Sign in with a password and an MFA code, or with a one-time link, and sign out."""
 
-from __future__ import annotations
-
 import asyncio
 import math
 from collections.abc import Awaitable

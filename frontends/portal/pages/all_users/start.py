@@ -1,7 +1,5 @@
 """Serve the public pages about the service, the session keep-alive and the health check."""
 
-from __future__ import annotations
-
 import asyncio
 
 from starlette.responses import JSONResponse, Response

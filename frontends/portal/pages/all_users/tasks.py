@@ -1,7 +1,5 @@
 """List the user's pending tasks: the topics of the morning email, as they stand now."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator, Callable
 from datetime import timedelta
 from typing import Final, NamedTuple

@@ -1,7 +1,5 @@
 """Show the terms of use, and let users accept a new version."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Checkbox

@@ -1,7 +1,5 @@
 """Let anyone open a help desk ticket, even without an account, and let users follow their own tickets."""
 
-from __future__ import annotations
-
 from typing import Final
 
 from starlette.responses import Response

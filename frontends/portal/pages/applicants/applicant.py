@@ -1,7 +1,5 @@
 """Serve an applicant's own registration: its status, documents, questions, supervisors, corrections and withdrawal."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal import documents

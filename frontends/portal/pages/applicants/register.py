@@ -1,7 +1,5 @@
 """Register for an account: choose a role, fill in the form, review it, set a password and confirm the email address."""
 
-from __future__ import annotations
-
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 

@@ -3,8 +3,6 @@
 The pages of applicants and of administrators share this module.
 """
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, replace

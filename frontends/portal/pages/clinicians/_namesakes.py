@@ -4,8 +4,6 @@ Suppose that a prescriber has two patients named Ana Rivera with the same date o
 and the first report may remove it. "Next patient" therefore leads to the other Ana Rivera before it moves on.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection
 from dataclasses import replace
 

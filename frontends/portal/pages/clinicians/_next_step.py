@@ -1,7 +1,5 @@
 """Define the buttons "Next patient" and "Skip", which lead through a queue of patients."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 

@@ -1,7 +1,5 @@
 """Let a user post an alert about a patient, list the posted alerts, and withdraw one."""
 
-from __future__ import annotations
-
 from typing import Final, NamedTuple
 
 from starlette.exceptions import HTTPException

@@ -1,7 +1,5 @@
 """Record the outcome of a search from a pasted schedule, and find the schedule's next patient."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from urllib.parse import urlencode
 

@@ -1,7 +1,5 @@
 """Let the user correct the patient in one row of a pasted schedule."""
 
-from __future__ import annotations
-
 from pydantic import ValidationError
 from starlette.responses import Response
 

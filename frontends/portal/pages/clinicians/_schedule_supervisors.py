@@ -1,7 +1,5 @@
 """Ask a delegate on whose behalf the patients of a pasted schedule are searched."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from hashlib import sha256
 

@@ -1,7 +1,5 @@
 """Manage a supervisor's delegates, and a delegate's supervisors."""
 
-from __future__ import annotations
-
 from collections import Counter
 from typing import Final
 

@@ -4,8 +4,6 @@ A report is about a patient, or else lists the fills (dispensed prescriptions) o
 or a pharmacy. A *reopened* report is a stored one that the user views again.
 """
 
-from __future__ import annotations
-
 import secrets
 from functools import partial
 from typing import Final

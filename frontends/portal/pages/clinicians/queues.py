@@ -5,8 +5,6 @@ place in a list is encrypted. Only the next patient's name is loaded, because lo
 review. An ``outcome`` is that of a search, such as "complete", or else ``SKIPPED`` or ``WARNED``.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Any, Final, NamedTuple
 from urllib.parse import urlencode
@@ -92,7 +90,7 @@ async def continue_list(
         found = await _find_next_row(context, queue, supervisor, place)
         if found.row is None and may_wrap_around:
             found = await _find_next_row(context, queue, supervisor, Place(patient_id=place.patient_id))
-    except (Transient, Refused, Invalid):  # The review has been recorded, so the user must get the report in any case.
+    except Transient, Refused, Invalid:  # The review has been recorded, so the user must get the report in any case.
         return step
     if found.row is None:
         return replace(step, left=found.remaining_count)
@@ -111,7 +109,7 @@ async def count_current_row(context: RequestContext) -> int:
     query: dict[str, Any] = {"list": LIST_NAMES.get(parameters["queue"]), "on_behalf_of": parameters.get("for") or None}
     try:
         page = await context.read(ListRequested, ListPage, **query, state="open", only=read_place(context).patient_id)
-    except (Transient, Refused, Invalid):  # The user must get the report in any case.
+    except Transient, Refused, Invalid:  # The user must get the report in any case.
         return 0
     return page.total or 0
 

@@ -5,8 +5,6 @@ investigator *collects* a report after an administrator has approved the request
 a reason.
 """
 
-from __future__ import annotations
-
 from dataclasses import dataclass
 from typing import Any, Final
 

@@ -4,8 +4,6 @@ A delegate sees the lists of one supervisor at a time. A row's button, and "Next
 the form "open" to the list's own page.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Final

@@ -3,8 +3,6 @@
 A new role reuses the questions and the document upload of the registration with which the account was created.
 """
 
-from __future__ import annotations
-
 from dataclasses import replace
 from typing import Final
 from urllib.parse import urlencode

@@ -4,8 +4,6 @@ Once ``schedule_reading`` has no more questions, the page shows the patients. Th
 patients and searches for the first one, "open" searches for one row or skips it, and "reassign" changes a delegate's supervisors.
 """
 
-from __future__ import annotations
-
 from collections.abc import Mapping
 from dataclasses import dataclass
 from typing import Final

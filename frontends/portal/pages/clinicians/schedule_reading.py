@@ -4,8 +4,6 @@ If the layout is not certain, the user first selects the columns. If some dates 
 user then says whether these are infants. Either answer can show that the list is unusable.
 """
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from contextlib import suppress
 from typing import Any, Final

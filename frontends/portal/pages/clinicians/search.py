@@ -4,8 +4,6 @@ The form depends on ``user.history``, the role's type of access: "treating" (cli
 "investigator", "examiner" (medical examiners) or "administrator".
 """
 
-from __future__ import annotations
-
 from collections.abc import Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace

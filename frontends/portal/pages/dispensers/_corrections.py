@@ -1,7 +1,5 @@
 """Turn file status reports and open errors into what a pharmacy's pages show: an outcome, and the records to correct."""
 
-from __future__ import annotations
-
 from collections.abc import Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace

@@ -1,7 +1,5 @@
 """Let a pharmacy or practice (a *dispenser*) ask the program office to register it. The request is a help desk ticket."""
 
-from __future__ import annotations
-
 import re
 from typing import Final
 

@@ -10,8 +10,6 @@ rest. Answers reach the next form by POST, never in a URL or a cookie.
 Each form posts its name in the hidden input ``_form``, and the main form has the default name "form".
 """
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Mapping, Sequence
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """Choose the default answers of the form for one fill (a dispensed prescription). The user can change each of them."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from typing import Final
 

@@ -4,8 +4,6 @@ Fields are named as in ASAP, the pharmacy reporting standard: PAT for the patien
 the prescriber. Option values are ASAP's codes.
 """
 
-from __future__ import annotations
-
 from collections.abc import Collection, Mapping
 from dataclasses import replace
 from typing import Final

@@ -1,7 +1,5 @@
 """Let a user confirm the missing days that one zero report covers. Pharmacies and administrators share this form."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 from typing import Any, Final
@@ -95,6 +93,6 @@ def _read_period(context: RequestContext) -> tuple[date, ...]:
     """Return the first and last day in the query, or nothing if it has no valid period."""
     try:
         first_day, last_day = (date.fromisoformat(context.request.query_params[name]) for name in ("from", "to"))
-    except (KeyError, ValueError):
+    except KeyError, ValueError:
         return ()
     return (first_day, last_day) if first_day <= last_day else ()

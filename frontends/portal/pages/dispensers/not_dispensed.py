@@ -3,8 +3,6 @@
 A rejected record remains an *open error*, with reminders, until it is corrected or dismissed here.
 """
 
-from __future__ import annotations
-
 from contextlib import suppress
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Serve the pages of a pharmacy's contact: missing days and errors, file upload, and the zero report."""
 
-from __future__ import annotations
-
 import base64
 from collections.abc import Sequence
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Let an investigator request the fills of one prescriber or pharmacy, and retrieve the report's later pages."""
 
-from __future__ import annotations
-
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
 

@@ -1,7 +1,5 @@
 """Let the medical marijuana registry's users check whether a card is valid."""
 
-from __future__ import annotations
-
 from starlette.responses import Response
 
 from frontends.portal.fields import Date, Text

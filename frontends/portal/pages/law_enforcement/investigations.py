@@ -3,8 +3,6 @@
 An investigator can request a report only for an open case, and an administrator must approve each request.
 """
 
-from __future__ import annotations
-
 from datetime import date
 from typing import Final
 

@@ -1,7 +1,5 @@
 """Provide a site on which commands run."""
 
-from __future__ import annotations
-
 import json
 import os
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A store filled through its own functions, with one message in every state."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """Run `pmp import` in front of the real handlers and portal."""
 
-from __future__ import annotations
-
 import json
 import re
 from contextlib import nullcontext

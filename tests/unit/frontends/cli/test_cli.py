@@ -1,7 +1,5 @@
 """The command line: exit codes, help, settings and words, on a store filled through its own functions."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -1,7 +1,5 @@
 """What an operator decides: dead letters spaced, emails released or discarded; always with a reason that is kept."""
 
-from __future__ import annotations
-
 import json
 import os
 import pty

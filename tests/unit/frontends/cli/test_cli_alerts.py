@@ -1,7 +1,5 @@
 """pmp alerts: what users posted about patients, listed without the patient, and read with a reason (rules 28, 60)."""
 
-from __future__ import annotations
-
 import json
 import os
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """What is allowed and hardly meant is told with its setting, by `pmp settings` and when a process starts."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

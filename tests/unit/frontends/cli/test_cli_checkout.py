@@ -1,7 +1,5 @@
 """`pmp demo` and `pmp simulate` lead to the targets of the Makefile."""
 
-from __future__ import annotations
-
 import inspect
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`pmp drugs`: the table of monitored drugs is loaded, listed and asked (rule 44)."""
 
-from __future__ import annotations
-
 import json
 import os
 import sqlite3

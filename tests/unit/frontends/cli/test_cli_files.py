@@ -1,7 +1,5 @@
 """Files as they are handed in: gzipped where that is worth it, the same bytes each time, refused here when too large."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import json

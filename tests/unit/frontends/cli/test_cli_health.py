@@ -1,7 +1,5 @@
 """Monitoring systems hear what needs a person: Nagios from `pmp health`, and Prometheus from /metrics."""
 
-from __future__ import annotations
-
 import asyncio
 import shutil
 import subprocess

@@ -1,7 +1,5 @@
 """What a portal in any language must know of a kind: its properties, the schema of its body, a sample."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Dead letters, what leaves and sweeps, listed and acted on; never a value of a message."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import json

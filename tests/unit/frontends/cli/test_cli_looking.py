@@ -1,7 +1,5 @@
 """What whoever is woken up sees: what stands where, one message's story, whether all of them are accounted for."""
 
-from __future__ import annotations
-
 import json
 import re
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """`pmp messages` has the console's filters, and `pmp trace` its attempts."""
 
-from __future__ import annotations
-
 import json
 import re
 

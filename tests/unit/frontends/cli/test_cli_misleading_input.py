@@ -1,7 +1,5 @@
 """Commands reject or point out the arguments and settings that would not have their intended effect."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

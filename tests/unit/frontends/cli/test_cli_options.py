@@ -1,7 +1,5 @@
 """Options that make no sense are refused in one sentence, before anything is opened; a day and a moment mean what is said."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime
 from pathlib import Path

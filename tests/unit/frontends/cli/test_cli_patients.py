@@ -1,7 +1,5 @@
 """pmp patients: a list without names, and persons side by side for a reason that is stored (rules 60, 117)."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

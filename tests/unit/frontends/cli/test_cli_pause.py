@@ -1,7 +1,5 @@
 """An operator pauses a part for all machines, and it works again when the operator says so."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 from tests.unit.frontends.cli.filled_store import Pmp, rows

@@ -1,7 +1,5 @@
 """`pmp publishers add` refuses what it must not touch, and a repeated command finishes an interrupted one."""
 
-from __future__ import annotations
-
 import base64
 import hashlib
 import json

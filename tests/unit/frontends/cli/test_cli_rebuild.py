@@ -1,7 +1,5 @@
 """``pmp rebuild treatments``: what follows the records is made anew, and says how much there is."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Awaitable, Callable, Iterator

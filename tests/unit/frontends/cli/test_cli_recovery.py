@@ -1,7 +1,5 @@
 """`pmp prove` finds what is wrong, and stores it for `pmp status`. `pmp recover` finishes the backlog of a backup."""
 
-from __future__ import annotations
-
 import json
 import re
 import shlex

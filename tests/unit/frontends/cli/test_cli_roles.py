@@ -1,7 +1,5 @@
 """``pmp roles`` shows the table in force, the site's changes in it."""
 
-from __future__ import annotations
-
 import json
 import re
 from collections.abc import Iterator

@@ -1,7 +1,5 @@
 """A site's own things: settings with their sources, keys and their rotation, notices looked at before anyone gets one."""
 
-from __future__ import annotations
-
 import base64
 import json
 from email.message import EmailMessage

@@ -1,7 +1,5 @@
 """`pmp submissions`: what was handed in, what became of it, and the report that its sender got (rules 46, 47)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Callable, Iterator

@@ -1,7 +1,5 @@
 """pmp sweep: each shape of sweep by hand, for a date, told in its own words."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 import sqlite3

@@ -1,7 +1,5 @@
 """The audit trail, the publishers' table and a test message at the command line."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """`pmp export` writes what `pmp import` reads: from each store into an empty one of the other engine."""
 
-from __future__ import annotations
-
 import stat
 from contextlib import asynccontextmanager
 from dataclasses import replace

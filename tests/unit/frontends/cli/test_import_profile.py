@@ -1,7 +1,5 @@
 """What an import says about its rows, and when it stops."""
 
-from __future__ import annotations
-
 import io
 import random
 import sys

@@ -1,7 +1,5 @@
 """`pmp import` in front of the real handlers, without a broker."""
 
-from __future__ import annotations
-
 import re
 from datetime import UTC, timedelta
 from pathlib import Path

@@ -1,7 +1,5 @@
 """`pmp lists` shows what a reader gets, in one table."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """A submission has one status, and every channel tells it: the answer, the email and three commands."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from concurrent.futures import ThreadPoolExecutor

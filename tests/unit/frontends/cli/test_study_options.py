@@ -1,7 +1,5 @@
 """The options and the key file of `pmp export study`, and the sorting of its rows."""
 
-from __future__ import annotations
-
 import io
 from pathlib import Path
 from random import Random

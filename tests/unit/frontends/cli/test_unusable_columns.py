@@ -1,7 +1,5 @@
 """No column makes an import crash, whatever is in all of its cells."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

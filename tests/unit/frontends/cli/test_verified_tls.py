@@ -1,7 +1,5 @@
 """Rule 63: a connection to another machine is verified TLS, or the process does not start."""
 
-from __future__ import annotations
-
 import ssl
 from pathlib import Path
 

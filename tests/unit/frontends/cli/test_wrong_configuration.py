@@ -1,7 +1,5 @@
 """Misspelled and misplaced names in the settings file and the roles file are reported, with the right name or place."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """An operator at the console, and dead letters to look at."""
 
-from __future__ import annotations
-
 from collections.abc import AsyncIterator
 from dataclasses import dataclass
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The console lets only signed-in operators in, does only what they chose, and shows no patient data."""
 
-from __future__ import annotations
-
 import re
 from collections import Counter
 from datetime import UTC, datetime, timedelta

@@ -1,7 +1,5 @@
 """A console page sends its forms to the right place, and reports what really happened."""
 
-from __future__ import annotations
-
 import gzip
 import re
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The console's filters: paging keeps them, a wrong one is named, and nothing typed gets into an address unchecked."""
 
-from __future__ import annotations
-
 import html
 import re
 from datetime import UTC, datetime

@@ -1,7 +1,5 @@
 """The console's headlines and buttons describe the real state, and never show an unknown state as a good one."""
 
-from __future__ import annotations
-
 import re
 from datetime import timedelta
 from unittest.mock import AsyncMock, Mock

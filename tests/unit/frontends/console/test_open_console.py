@@ -1,7 +1,5 @@
 """A console that other machines can reach needs TLS and an identity provider. Otherwise the process does not start."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any
 

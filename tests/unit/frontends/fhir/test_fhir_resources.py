@@ -1,7 +1,5 @@
 """Questions and answers in FHIR R4. A library that others maintain checks our resources."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, datetime, timedelta
 from typing import Any

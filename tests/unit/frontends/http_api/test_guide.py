@@ -1,7 +1,5 @@
 """Developers of clients find every kind, its fields and every code on a page."""
 
-from __future__ import annotations
-
 import json
 from typing import ClassVar
 

@@ -3,8 +3,6 @@
 Ports, variables and folders are those of docker-library/rabbitmq and docker-library/postgres.
 """
 
-from __future__ import annotations
-
 import hashlib
 import json
 import subprocess

@@ -1,7 +1,5 @@
 """Where no broker can be had, the error has the next step for that system."""
 
-from __future__ import annotations
-
 import platform
 import subprocess
 import sys

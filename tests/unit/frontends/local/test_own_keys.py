@@ -1,7 +1,5 @@
 """A new private site makes its own keys. Every other site keeps the keys that it had."""
 
-from __future__ import annotations
-
 import os
 import stat
 from pathlib import Path

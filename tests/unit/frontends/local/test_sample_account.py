@@ -1,7 +1,5 @@
 """`pmp up` adds its made-up prescriber only to a new store."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

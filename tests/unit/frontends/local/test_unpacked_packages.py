@@ -1,7 +1,5 @@
 """Packages that were unpacked into ``.cache/`` are run only while they are as they were."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

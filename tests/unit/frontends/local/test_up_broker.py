@@ -1,7 +1,5 @@
 """What is said when a broker that was started for ``pmp up`` takes its queues with it."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path

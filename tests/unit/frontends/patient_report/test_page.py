@@ -1,7 +1,5 @@
 """The page of a report says what a doctor looks for first, and nothing from a record can change it."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from zoneinfo import ZoneInfo
 

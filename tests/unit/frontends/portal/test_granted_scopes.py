@@ -1,7 +1,5 @@
 """The advice about the scopes that an EHR did not grant."""
 
-from __future__ import annotations
-
 from frontends.portal.launch.oauth import describe_missing_scopes
 
 

@@ -1,7 +1,5 @@
 """The Tasks page finds a task that is not on the first page of its list."""
 
-from __future__ import annotations
-
 from types import SimpleNamespace
 from unittest.mock import AsyncMock
 

@@ -1,7 +1,5 @@
 """Many clients may log in to the HTTP entrance at the same moment."""
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

@@ -1,7 +1,5 @@
 """Set a new password (rules 30–32)."""
 
-from __future__ import annotations
-
 from datetime import date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Administrators suspend, revoke, deactivate and reinstate accounts (rules 20, 21, 23)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 from typing import Any, get_args
 

@@ -1,7 +1,5 @@
 """Logins: the answers, the lock after failures, reminders and new terms of use (rules 26, 34–37)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Compare random sequences of messages with a short model of the rules (rules 20, 21, 37)."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, date, datetime, timedelta
 from random import Random

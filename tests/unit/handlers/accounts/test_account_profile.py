@@ -1,7 +1,5 @@
 """Changes that users report, and new email addresses (rule 22)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Links for a new password: they work once and for twenty minutes (rules 30, 31, 35–38)."""
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from datetime import UTC, date, datetime, timedelta
 from typing import Any

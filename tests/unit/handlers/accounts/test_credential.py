@@ -1,7 +1,5 @@
 """Credentials suspend and reinstate the accounts that need them (rules 5, 21)."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, date, datetime, timedelta
 

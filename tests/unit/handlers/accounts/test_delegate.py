@@ -1,7 +1,5 @@
 """Links between delegates and supervisors, and the yearly check of the list (rules 7, 23)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from typing import Literal
 

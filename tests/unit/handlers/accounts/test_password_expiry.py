@@ -1,7 +1,5 @@
 """Warnings before a password expires, and the email after it (rules 32, 33, 35)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Requirements of passwords, and their hashes (rules 30, 38)."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

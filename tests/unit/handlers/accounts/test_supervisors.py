@@ -1,7 +1,5 @@
 """Supervisors approve the registrations of their delegates (rule 7)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Literal
 

@@ -3,8 +3,6 @@
 Each history has its own prescription number and birth date, so that three files play them all.
 """
 
-from __future__ import annotations
-
 from collections import Counter, defaultdict
 from datetime import date, timedelta
 from itertools import combinations, product

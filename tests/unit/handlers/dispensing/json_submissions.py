@@ -1,7 +1,5 @@
 """Submit dispensation records as JSON, alone or in a list."""
 
-from __future__ import annotations
-
 import json
 from datetime import datetime
 from typing import Any

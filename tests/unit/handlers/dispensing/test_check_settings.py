@@ -1,7 +1,5 @@
 """Settings of the checks. They hold for files, lists and `pmp check` (rule 46)."""
 
-from __future__ import annotations
-
 from typing import Any
 
 import pytest

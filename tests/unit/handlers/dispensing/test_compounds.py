@@ -1,7 +1,5 @@
 """Compounds: the strictest ingredient decides (check R22, rule 44)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

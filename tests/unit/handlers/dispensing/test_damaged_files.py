@@ -1,7 +1,5 @@
 """A damaged file gets a report, and no good record is lost without a fault (rule 46)."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st

@@ -1,7 +1,5 @@
 """When a dispensing must be reported, with holidays, weekends and changes of the clock (rules 40 to 42)."""
 
-from __future__ import annotations
-
 from calendar import MONDAY, THURSDAY, TUESDAY
 from datetime import date, datetime, timedelta
 from zoneinfo import ZoneInfo

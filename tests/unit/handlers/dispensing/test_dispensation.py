@@ -1,7 +1,5 @@
 """Files and records take effect once, and the counts add up (rules 45 to 49, check F11)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import AsyncIterator, Awaitable, Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Only registered submitters may send for a dispenser (check R21, rule 61)."""
 
-from __future__ import annotations
-
 import json
 from typing import Any
 

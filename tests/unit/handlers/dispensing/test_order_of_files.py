@@ -1,7 +1,5 @@
 """Files take effect in the order of their transactions, not of their arrival (rule 49)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

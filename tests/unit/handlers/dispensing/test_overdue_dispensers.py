@@ -1,7 +1,5 @@
 """Reminders of missing reports on the first, third and fifth business day (rule 42)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta

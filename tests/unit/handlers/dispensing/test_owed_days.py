@@ -1,7 +1,5 @@
 """Which days a pharmacy owes: weekdays, and the weekend days on which it usually has fills (rule 42)."""
 
-from __future__ import annotations
-
 from calendar import SATURDAY
 from datetime import date, timedelta
 

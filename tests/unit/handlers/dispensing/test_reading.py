@@ -1,7 +1,5 @@
 """The records of a file in memory. A file may have fifty thousand."""
 
-from __future__ import annotations
-
 from handlers.dispensing.checks.parsing import read_file
 from handlers.program.policy import Policy
 from tests.helpers.pharmacy_files import dispensing, file

@@ -1,7 +1,5 @@
 """Checks of JSON records. Faults name the field, never a patient's value (rules 45, 47)."""
 
-from __future__ import annotations
-
 import json
 import re
 from typing import Any

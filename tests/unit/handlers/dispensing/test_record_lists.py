@@ -1,7 +1,5 @@
 """A list of JSON records is handled like a file (rules 45 to 49)."""
 
-from __future__ import annotations
-
 import json
 from datetime import UTC, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """The first lines of a status report are true for its recipient (rule 47)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

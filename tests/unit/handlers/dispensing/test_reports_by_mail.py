@@ -1,7 +1,5 @@
 """The email about a submission: its counts add up, and long lists are attached (rules 46, 47)."""
 
-from __future__ import annotations
-
 import csv
 import email
 import email.policy

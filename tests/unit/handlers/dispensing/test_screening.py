@@ -1,7 +1,5 @@
 """Checks that need the register, the drug table or deadlines (checks R21, R22, R28, R31; rules 40 to 44)."""
 
-from __future__ import annotations
-
 from collections import Counter
 from datetime import UTC, date, datetime, timedelta
 from typing import Any

@@ -1,7 +1,5 @@
 """What senders, pharmacies and administrators are told about submissions that are unusual in one way (rules 46 to 48)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

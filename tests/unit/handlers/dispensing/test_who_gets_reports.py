@@ -1,7 +1,5 @@
 """A report goes to the sender's address, or else to the pharmacy's (rule 47)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """TH03 = 04 voids all records of an earlier transaction (rules 47, 49)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 from notifier.render import build_preview

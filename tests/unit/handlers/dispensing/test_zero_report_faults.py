@@ -1,7 +1,5 @@
 """A wrong zero report is not confirmed. Its sender learns the reason (rules 42, 46, 47)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """Products from an extract of the FDA's directory, and made-up ones."""
 
-from __future__ import annotations
-
 import csv
 from pathlib import Path
 

@@ -1,7 +1,5 @@
 """The table of monitored drugs (rule 44)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 from pathlib import Path
 

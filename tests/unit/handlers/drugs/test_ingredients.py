@@ -1,7 +1,5 @@
 """Drugs are named as on their label, and opioids are counted in morphine milligram equivalents (rule 29)."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.drugs.ingredients import read_composition

@@ -4,8 +4,6 @@
 domain), with their errors and without some columns. Expected values are from the labels, 21 CFR 1308 and the CDC's factors.
 """
 
-from __future__ import annotations
-
 import random
 from dataclasses import replace
 from decimal import Decimal

@@ -1,7 +1,5 @@
 """Misconduct cases: the administrators get an email at once, and no email contains the report."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 from handlers.outcomes import DONE, Done

@@ -1,7 +1,5 @@
 """The help desk's hours, compared with a count of minutes over holidays, weekends and changes of the clock."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, time, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Tickets with many random steps. History, targets and emails must agree."""
 
-from __future__ import annotations
-
 import random
 from collections import Counter
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """New tickets: they get a number, and no email contains their text (rules 27, 70, 74)."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime
 
 import pytest

@@ -1,7 +1,5 @@
 """Steps of tickets: the requester gets an email about each, without its text (rule 74)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

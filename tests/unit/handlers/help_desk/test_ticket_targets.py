@@ -1,7 +1,5 @@
 """Targets that are near or missed cause one email each (rules 71, 74)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Administrators see requests that wait and unusual use, without any patient (rules 96, 115)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 from pathlib import Path

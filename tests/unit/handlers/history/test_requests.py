@@ -1,7 +1,5 @@
 """What a request must say, and who may ask (rules 80, 94–101). Each refusal names the field and never a value."""
 
-from __future__ import annotations
-
 import json
 from datetime import date, timedelta
 from typing import Any

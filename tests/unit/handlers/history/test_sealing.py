@@ -1,7 +1,5 @@
 """Answers with patient data leave only encrypted (rule 108)."""
 
-from __future__ import annotations
-
 import base64
 import json
 

@@ -1,7 +1,5 @@
 """The administrators' daily email (rule 11)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Addresses that reject email."""
 
-from __future__ import annotations
-
 from datetime import datetime, timedelta
 
 import pytest

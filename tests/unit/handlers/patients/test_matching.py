@@ -1,7 +1,5 @@
 """The variants of one made-up person are found, and only equal facts release a report (rules 82, 83)."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.patients.matching import (

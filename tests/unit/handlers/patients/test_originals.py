@@ -1,7 +1,5 @@
 """The text of a record as it was sent tells the same, whichever way it came (rule 50)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Keys are merged and split by decision, and alerts posted and withdrawn; nothing of it is lost (rule 28)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 
 import pytest

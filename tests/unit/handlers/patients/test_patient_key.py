@@ -1,7 +1,5 @@
 """One person has one key, however a name is written; two persons have two."""
 
-from __future__ import annotations
-
 from collections.abc import Callable
 
 import pytest

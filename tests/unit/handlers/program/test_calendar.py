@@ -1,7 +1,5 @@
 """Business days and help desk hours (rules 40, 72, 74)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime
 
 import pytest

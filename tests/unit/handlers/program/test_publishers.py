@@ -1,7 +1,5 @@
 """Which broker user may send which messages, and for whom (rule 61)."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

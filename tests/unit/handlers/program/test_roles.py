@@ -1,7 +1,5 @@
 """The table of roles, and the changes of a site (rules 3–10)."""
 
-from __future__ import annotations
-
 from pathlib import Path
 
 import pytest

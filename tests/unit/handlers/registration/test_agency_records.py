@@ -1,7 +1,5 @@
 """Agency lists, trainings and authorisations (rules 8–10)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import date, timedelta
 

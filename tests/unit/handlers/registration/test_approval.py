@@ -1,7 +1,5 @@
 """Administrators decide on documents and registrations (rules 4, 6, 14)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Register, verify the address, send documents and withdraw (rules 1–4, 13, 14)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 from typing import Any
 

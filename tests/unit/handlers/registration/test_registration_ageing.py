@@ -1,7 +1,5 @@
 """Reminders and expiry of registrations, and the administrators' list (rules 11, 12)."""
 
-from __future__ import annotations
-
 from datetime import UTC, date, datetime, timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """The states of a registration: what is missing, and which steps are possible (rules 4–13)."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from itertools import permutations, product
 from typing import Literal, get_args

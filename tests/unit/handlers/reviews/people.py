@@ -1,7 +1,5 @@
 """The patient of a review, and the training that an officer needs to make one."""
 
-from __future__ import annotations
-
 from messages.patient import NamedPatient
 from store.registration import agencies
 from tests.unit.handlers.bench import NOW, HandlerBench

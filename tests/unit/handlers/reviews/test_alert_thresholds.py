@@ -1,7 +1,5 @@
 """Clinical alerts by threshold, each off until it is switched on (rule 29)."""
 
-from __future__ import annotations
-
 import time
 from dataclasses import replace
 from datetime import date, timedelta

@@ -1,7 +1,5 @@
 """What nobody may do raises a case of conduct by itself, once a day, however often it happens (rules 24, 25, 61)."""
 
-from __future__ import annotations
-
 from datetime import timedelta
 
 import pytest

@@ -1,7 +1,5 @@
 """Reminders and lists: one email a day each, naming nobody (rules 27, 28, 29, 51, 55)."""
 
-from __future__ import annotations
-
 import asyncio
 import json
 from collections.abc import Sequence

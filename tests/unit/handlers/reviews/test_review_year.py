@@ -1,7 +1,5 @@
 """Many small years, each with another seed, beside the model that counts everything anew each day (rules 51–56)."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Courses of treatment and their reviews, counted by hand (rules 51–55)."""
 
-from __future__ import annotations
-
 from datetime import date, timedelta
 from itertools import permutations
 

@@ -1,7 +1,5 @@
 """Links that prove who owns a mailbox. Only the email contains the secret (rules 36, 38)."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

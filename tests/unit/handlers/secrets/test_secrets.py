@@ -1,7 +1,5 @@
 """Sealed secrets and password hashes (rules 36, 38)."""
 
-from __future__ import annotations
-
 import base64
 import json
 from concurrent.futures import ThreadPoolExecutor

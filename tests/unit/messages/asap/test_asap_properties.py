@@ -1,7 +1,5 @@
 """Properties of all files: they are read back equal, and no bytes cause an exception."""
 
-from __future__ import annotations
-
 import string
 from collections.abc import Mapping
 from datetime import timedelta

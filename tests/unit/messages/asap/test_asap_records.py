@@ -1,7 +1,5 @@
 """Checks of single records: an error keeps out only its own record (rule 46)."""
 
-from __future__ import annotations
-
 from collections.abc import Mapping, Sequence
 
 import pytest

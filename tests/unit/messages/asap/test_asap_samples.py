@@ -1,7 +1,5 @@
 """The sample files. Each name has the expected verdict and checks: ``<verdict>.<checks>.<description>.dat``."""
 
-from __future__ import annotations
-
 from pathlib import Path
 from typing import Any, cast
 

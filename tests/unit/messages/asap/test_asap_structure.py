@@ -1,7 +1,5 @@
 """Checks of the whole file: a wrong structure fails the file, and the first cause is reported (rule 46)."""
 
-from __future__ import annotations
-
 import tracemalloc
 from collections.abc import Callable, Sequence
 from datetime import datetime

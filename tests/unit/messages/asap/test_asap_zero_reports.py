@@ -1,7 +1,5 @@
 """Zero reports: a pharmacy dispensed nothing in a period (rule 42)."""
 
-from __future__ import annotations
-
 from collections.abc import Sequence
 from datetime import date
 

@@ -1,7 +1,5 @@
 """Every check has texts for the pharmacy and for its software vendor (rule 47)."""
 
-from __future__ import annotations
-
 import re
 from datetime import date
 

@@ -1,7 +1,5 @@
 """The digest of the content of a file (check F11, rule 48)."""
 
-from __future__ import annotations
-
 from datetime import date
 
 import pytest

@@ -1,7 +1,5 @@
 """Check digits, and the standard form of an NDC."""
 
-from __future__ import annotations
-
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st

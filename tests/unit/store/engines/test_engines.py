@@ -1,7 +1,5 @@
 """Errors of both database engines. They contain no values and no passwords."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import sqlite3

@@ -1,7 +1,5 @@
 """The error about an unreachable PostgreSQL names the server, but not the password."""
 
-from __future__ import annotations
-
 from unittest.mock import AsyncMock
 
 import asyncpg

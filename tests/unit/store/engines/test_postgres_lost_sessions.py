@@ -1,7 +1,5 @@
 """If a machine fails during a transaction, the others must not wait for hours."""
 
-from __future__ import annotations
-
 import asyncio
 import re
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """A connection that never opened is closed at once: the garbage collector runs in whatever thread comes along, under no loop."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import socket

@@ -1,7 +1,5 @@
 """The line is cut as AMQP says, wherever the network cut it before."""
 
-from __future__ import annotations
-
 import asyncio
 import time
 from collections.abc import Iterable

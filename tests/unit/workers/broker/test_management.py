@@ -1,7 +1,5 @@
 """The management API stumbles now and then; what it says then is not taken for its last word."""
 
-from __future__ import annotations
-
 import http.server
 import json
 import threading

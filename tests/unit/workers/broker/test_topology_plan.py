@@ -1,7 +1,5 @@
 """The topology as data: whatever the broker applies by default, nothing of ours may be lost by it."""
 
-from __future__ import annotations
-
 import re
 from dataclasses import replace
 from pathlib import Path

@@ -1,7 +1,5 @@
 """A broker with ``management_agent.disable_metrics_collector`` lists its queues without counts and applied policies."""
 
-from __future__ import annotations
-
 import json
 
 import pytest

@@ -1,7 +1,5 @@
 """Any interleaving of deliveries, duplicates, crashes and redeliveries has each effect exactly once."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections import deque

@@ -1,7 +1,5 @@
 """Whatever comes before the thing it builds on has its effect in the order of arrival, as if the thing had come first."""
 
-from __future__ import annotations
-
 import asyncio
 import tempfile
 from collections.abc import Sequence

@@ -1,7 +1,5 @@
 """The decision about a message that failed or must wait."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import UTC, datetime, timedelta
 

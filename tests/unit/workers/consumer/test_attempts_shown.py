@@ -1,7 +1,5 @@
 """Operators see each attempt of a message: when it was, what came of it, and why."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 

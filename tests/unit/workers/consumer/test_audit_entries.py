@@ -1,7 +1,5 @@
 """The audit entry of each kind names the acting person and the record (rule 60)."""
 
-from __future__ import annotations
-
 import json
 from pathlib import Path
 

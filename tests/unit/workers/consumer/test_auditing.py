@@ -1,7 +1,5 @@
 """Every message that comes to an outcome leaves an entry in the audit trail: who, for whom, what, which fields (rule 60)."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import replace
 from datetime import date

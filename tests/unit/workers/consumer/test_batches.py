@@ -1,7 +1,5 @@
 """What becomes one transaction: what has arrived, within the consumer's limits."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 from collections.abc import Mapping

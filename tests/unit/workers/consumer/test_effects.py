@@ -1,7 +1,5 @@
 """`pmp reconcile` finds what a message did and somebody removed or changed behind the system's back."""
 
-from __future__ import annotations
-
 import pytest
 
 from messages.envelope import ASAP, Envelope

@@ -1,7 +1,5 @@
 """A submission is held to its checks and deadlines as of the day it was handed in, however long it waited (rules 40, 41)."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Callable
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """The body of a dead letter is stored only sealed to the workers' own key, and a replay opens it (rule 38)."""
 
-from __future__ import annotations
-
 import gzip
 import json
 from dataclasses import replace

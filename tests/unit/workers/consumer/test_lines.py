@@ -1,7 +1,5 @@
 """Those who wait for the same thing keep their order, and have their turns at once when it has come."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """A message that only reads is answered at once, and nothing of the answer is stored."""
 
-from __future__ import annotations
-
 from messages.answer import Answer
 from messages.envelope import Envelope
 from messages.list import ListRequested

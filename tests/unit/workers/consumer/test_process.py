@@ -1,7 +1,5 @@
 """Process: one transaction for a batch, every message alone when it fails, each outcome once."""
 
-from __future__ import annotations
-
 import asyncio
 import gzip
 import threading

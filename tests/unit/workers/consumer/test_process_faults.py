@@ -1,7 +1,5 @@
 """Process: a disk that is full, and a deferred message that ends the process each time."""
 
-from __future__ import annotations
-
 from dataclasses import replace
 from datetime import timedelta
 from functools import partial

@@ -1,7 +1,5 @@
 """Process: what waits in the store has its turns, for what it builds on, after a failure, after an operator's replay."""
 
-from __future__ import annotations
-
 import sqlite3
 from contextlib import closing
 from dataclasses import replace

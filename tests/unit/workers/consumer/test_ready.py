@@ -1,7 +1,5 @@
 """A process calls itself ready when its last consumer consumes, not when it has begun to connect."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import Sequence
 from pathlib import Path

@@ -1,7 +1,5 @@
 """Settlement: the answer that nearly every message gets is the model's, although the model does not write it."""
 
-from __future__ import annotations
-
 import pytest
 from pydantic import JsonValue
 

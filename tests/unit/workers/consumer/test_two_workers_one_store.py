@@ -1,7 +1,5 @@
 """Two workers take one dispenser's files at once, in any order and repeated: the store ends as if one had (rules 48, 49)."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 import tempfile

@@ -1,7 +1,5 @@
 """Event loop: what a process runs on, and how little its start weighs on it."""
 
-from __future__ import annotations
-
 import asyncio
 import gc
 import sys

@@ -1,7 +1,5 @@
 """A sweep, a relay or a consumer that fails is told of and tried again at growing pauses; the others go on as if nothing were."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from dataclasses import dataclass, field, replace

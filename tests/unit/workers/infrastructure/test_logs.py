@@ -1,7 +1,5 @@
 """A line of the log reaches a file or a pipe in one piece: several processes may write to the same one."""
 
-from __future__ import annotations
-
 import io
 import json
 from collections.abc import Iterator

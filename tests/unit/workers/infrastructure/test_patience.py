@@ -1,7 +1,5 @@
 """A process that starts beside somebody's long transaction waits for its end, says so, and gives up with a clear sentence."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager

@@ -1,7 +1,5 @@
 """Operators see where our code failed, not where a library did."""
 
-from __future__ import annotations
-
 import pytest
 
 from handlers.operations.operator_alerts import sanitize_kind

@@ -1,7 +1,5 @@
 """systemd learns when a process is ready, that it works, and that it stops."""
 
-from __future__ import annotations
-
 import asyncio
 import socket
 from pathlib import Path

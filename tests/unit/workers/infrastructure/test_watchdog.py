@@ -1,7 +1,5 @@
 """A handler that never ends ends the process."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 from itertools import accumulate
@@ -57,7 +55,9 @@ def test_a_handler_that_waits_forever_ends_the_process():
     ],
 )
 def test_only_time_in_which_the_process_could_work_counts(between_looks, is_ended):
-    readings = accumulate(between_looks, lambda total, step: _Times(*map(add, total, step)), initial=_Times(0, 0, 0))
+    readings = accumulate(
+        between_looks, lambda total, step: _Times(*map(add, total, step, strict=True)), initial=_Times(0, 0, 0)
+    )
     watchdog = Watchdog(10, look_seconds=1)
     with (
         patch.object(_Times, "now", side_effect=readings),

@@ -1,13 +1,10 @@
 """Monitoring systems learn whether the process lives, whether it works, and what needs a person."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import TypeVar
 from urllib.parse import urlsplit
 
 import pytest
@@ -26,7 +23,6 @@ from workers.broker.queue_depths import Depth
 from workers.monitoring.health import health_app
 from workers.monitoring.snapshot import SnapshotCache
 
-T = TypeVar("T")
 NOW = datetime(2026, 11, 24, 15, 0, tzinfo=UTC)
 
 
@@ -51,7 +47,7 @@ async def test_a_database_that_is_away_makes_a_process_not_ready(store: Store) -
     """It is still alive."""
 
     class Away(FaultyStore):
-        async def read(self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
+        async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
             raise StoreAway("The disk is gone.")
 
     monitor = Browser(health_app(Away(store, list[Fault | None]()), dict, None))

@@ -1,7 +1,5 @@
 """A rehearsal shows what a replay would do, and leaves the store as it was."""
 
-from __future__ import annotations
-
 from tests.helpers.databases import rows
 from tests.unit.workers.processing import ProcessorBench, bench, threads, ticket
 from workers.operator_tools.rehearsal import rehearse

@@ -1,7 +1,5 @@
 """A relay on a real SQLite file, with a simulated mail server and a clock that the test sets."""
 
-from __future__ import annotations
-
 from dataclasses import dataclass, field
 from datetime import UTC, datetime
 from pathlib import Path

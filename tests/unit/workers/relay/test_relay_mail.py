@@ -1,7 +1,5 @@
 """Each result of sending an email is stored correctly. Two relays never send the same email."""
 
-from __future__ import annotations
-
 import asyncio
 import sqlite3
 from collections.abc import AsyncIterator

@@ -1,7 +1,5 @@
 """Emails over a limit are refused or delayed. Urgent ones are always sent."""
 
-from __future__ import annotations
-
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 

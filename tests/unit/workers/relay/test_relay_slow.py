@@ -1,7 +1,5 @@
 """Slow or missing mail servers: each email is sent by one relay, and its result is stored soon."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from contextlib import suppress

@@ -1,7 +1,5 @@
 """The proof runs once a night, and ends with the process that started it."""
 
-from __future__ import annotations
-
 import asyncio
 import sys
 from datetime import UTC, datetime, timedelta

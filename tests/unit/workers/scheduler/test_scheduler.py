@@ -1,7 +1,5 @@
 """Scheduler: each sweep once per local day, whoever is first, also after downtime and across daylight saving."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from datetime import UTC, date, datetime

@@ -1,7 +1,5 @@
 """Scheduler: a sweep at an interval runs once per slot on whichever machine is first, and catches up after downtime."""
 
-from __future__ import annotations
-
 import asyncio
 from collections.abc import AsyncIterator
 from dataclasses import replace
