@@ -11,6 +11,7 @@ INTENDED_BREAKS = (
     "python workers.client.SealingKey.seal needs",
     "python handlers.secrets.SealingKey",
     "python handlers.history.sealing",
+    "python workers.history_client.A",
     "command pmp patients told-apart",
     "section new-tickets",
     "section overdue-tickets",
