@@ -155,7 +155,8 @@ async def _end_exemption_with_fill(submission: DispenserSubmission) -> None:
         filled_days = (day for day, count in reported.new_fills.items() if count and day <= dispensed_on)
         filled_on = max(filled_days, default=dispensed_on)
         await fill_ended_exemptions.end(context.tx, dispenser.dispenser, dispensed_on=dispensed_on, filled_on=filled_on)
-        await restore_gaps(context, dispenser, dispensed_on, last_day)
+        # No other day of the exemption has a fill, so even the days from before an upgrade are known.
+        await restore_gaps(context, dispenser, dispensed_on, last_day, age_max=fill_ended_exemptions.RESUMED_AGE_MAX)
 
 
 async def resume_exemptions(context: Context, with_voids: Sequence[Dispenser]) -> None:
@@ -174,7 +175,13 @@ async def update_gaps(context: Context, dispenser: Dispenser) -> None:
 
 
 async def restore_gaps(
-    context: AnyContext, dispenser: Dispenser, first_day: date, last_day: date, *, only: Container[date] | None = None
+    context: AnyContext,
+    dispenser: Dispenser,
+    first_day: date,
+    last_day: date,
+    *,
+    only: Container[date] | None = None,
+    age_max: timedelta = _RESTORED_MAX,
 ) -> None:
     """Find the gaps in a period whose days are owed after all, for example because a wrong exemption had excused them.
 
@@ -185,7 +192,7 @@ async def restore_gaps(
     if history.kind == "veterinarian":  # The weeks that its timely submissions reported are not stored.
         return
     registered_on = await dispensers.load_registration_day(tx, key)
-    first_day = max(first_day, registered_on + _DAY, context.today - _RESTORED_MAX)
+    first_day = max(first_day, registered_on + _DAY, context.today - age_max)
     last_day = min(last_day, history.covered_to)
     if first_day > last_day:
         return

@@ -86,9 +86,11 @@ async def test_a_repeated_or_revised_fill_does_not_end_it(store):
     assert await read_ends(month) == [None]
 
 
-async def test_a_late_fill_makes_the_days_after_it_owed(month):
+@pytest.mark.parametrize("sent_on", [12, 100])
+async def test_a_late_fill_makes_the_days_after_it_owed(month, sent_on):
     await month.send_file(12, fill(11))
-    await month.send_file(12, fill(8))
+    await month.send_zero_report(sent_on, 12, sent_on)
+    await month.send_file(sent_on, fill(8))
     assert (await read_ends(month), await month.missing_days()) == ([june(7)], [(june(9), june(10))])
 
 

@@ -61,6 +61,20 @@ async def errors_follow_corrections(world: World, sight: Sight) -> Breaches:
             yield "the error stays open", record.no
 
 
+async def list_missing_days(world: World, sight: Sight) -> dict[str, list[str]]:
+    """Return each pharmacy's missing business days, however its list divides them into rows."""
+    holidays = world.programme.policy.holidays
+    return {
+        pharmacy: [
+            str(day)
+            for row in rows
+            for day in _iter_days(row.missing_from, row.missing_to or world.today)
+            if day.isoweekday() <= 5 and day not in holidays
+        ]
+        for pharmacy, rows in (await sight.read_lists("missing_days")).items()
+    }
+
+
 async def _iter_reported_pharmacies(world: World, sight: Sight) -> AsyncIterator[tuple[str, date, set[date]]]:
     """Yield each pharmacy of each report, with the report's first day and the days that it calls missing."""
     for report in await sight.read_reports():

@@ -6,6 +6,7 @@ from typing import Any
 from tests.promises import exceptions
 from tests.promises.cast import PRESCRIBERS, STRANGER
 from tests.promises.checks import Breaches
+from tests.promises.checks.pharmacies import list_missing_days
 from tests.promises.sight import Sight
 from tests.promises.steps import accounts, fills, patients, site
 from tests.promises.world import World
@@ -130,7 +131,7 @@ async def _summarize(world: World, sight: Sight) -> dict[str, Any]:
         "viewed alerts": await _list_viewed_alerts(sight),
         "marked fills": sorted(record.no for record in await sight.read_blamed_records()),
         "missed reviews": await sight.count_missed_reviews(),
-        "missing days": await sight.read_lists("missing_days"),
+        "missing days": await list_missing_days(world, sight),
     }
 
 
