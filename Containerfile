@@ -1,8 +1,8 @@
 # The container image of PMP Workers. docs/operations/containers.md explains how to run it.
 #     podman build -t pmp .          docker build -t pmp -f Containerfile .
-# Another base image needs Python 3.11 or newer and, unless the site uses PostgreSQL, SQLite 3.38 or newer. Debian 12 has both,
-# but the SQLite of Red Hat 9 and Ubuntu 22.04 is too old.
-ARG BASE=docker.io/library/python:3.13-slim
+# Another base image needs Python 3.14 as python3 and, unless the site uses PostgreSQL, SQLite 3.38 or newer. The SQLite of
+# Red Hat 9 and Ubuntu 22.04 is too old.
+ARG BASE=docker.io/library/python:3.14-slim
 FROM $BASE AS build
 WORKDIR /build
 COPY deploy/run.lock deploy/build.lock ./

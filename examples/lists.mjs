@@ -1,4 +1,4 @@
-// Read a list over HTTP as a portal does, and print its items. Requires Node.js, and no packages.
+// Read a list over HTTP as a portal does, and print its items. Requires Node.js 26, and no packages.
 // node --env-file=.local/env examples/lists.mjs reviews_due reader REG-1
 // node --env-file=.local/env examples/lists.mjs open_tickets administrator jo@example.org
 import { randomUUID } from "node:crypto"

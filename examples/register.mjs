@@ -1,4 +1,4 @@
-// Register a user over HTTP. Requires Node.js, and no packages.
+// Register a user over HTTP. Requires Node.js 26, and no packages.
 // node --env-file=.local/env examples/register.mjs
 const { ENTRANCE_URL, RABBITMQ_USER, RABBITMQ_PASSWORD } = process.env
 const id = `REG-${Date.now()}`

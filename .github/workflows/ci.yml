@@ -28,12 +28,18 @@ jobs:
       - &install
         run: |
           apt-get update
-          apt-get install --yes --no-install-recommends ca-certificates curl git libatomic1 make npm procps python3-venv
+          apt-get install --yes --no-install-recommends ca-certificates curl git libatomic1 make npm procps python3
           git config --system safe.directory "$GITHUB_WORKSPACE"
       - &checkout
         uses: actions/checkout@v5
         with:
           persist-credentials: false
+      # With uv, deploy/setup downloads the Python of .python-version. The builds of actions/setup-python are for Ubuntu.
+      - &uv
+        uses: astral-sh/setup-uv@v7
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 26
       - run: bash .ci/run ${{ matrix.part }}
       - if: ${{ !cancelled() && matrix.part != 'check' }}
         uses: actions/upload-artifact@v6
@@ -52,6 +58,7 @@ jobs:
     steps:
       - *install
       - *checkout
+      - *uv
       - run: make audit
       - name: Install without the lock file
         if: ${{ !cancelled() }}

@@ -1,6 +1,7 @@
 """Follow the operators' pages on two Debian servers: ``make test-server``.
 
-It needs root, and Debian's packages debootstrap and systemd-container. It tests the bundle of a commit, not uncommitted changes.
+It needs root, micromamba, and Debian's packages debootstrap and systemd-container. It tests the bundle of a commit, not
+uncommitted changes.
 """
 
 import argparse
@@ -12,8 +13,8 @@ from functools import partial
 from pathlib import Path
 
 from tests.server.documents import lose_copied_file, open_document, upload_document
-from tests.server.image import build_bundle, prepare_debian, repack_for_old_python
-from tests.server.later_years import change_python, move_and_go_back, move_to_postgres, rebuild_server, replace_broker
+from tests.server.image import build_bundle, prepare_debian
+from tests.server.later_years import move_and_go_back, move_to_postgres, rebuild_server, replace_broker
 from tests.server.machine import new_server, own_control_group
 from tests.server.procedures import Operator
 
@@ -23,15 +24,13 @@ Procedures = dict[str, Callable[[], None]]
 
 def list_procedures_of_new_site(operator: Operator, bundle: Path, debian: Path) -> Procedures:
     operator.server.umask = "027"
-    old_python_bundle = repack_for_old_python(debian, bundle)
     return {
-        "install with SQLite under umask 027": partial(operator.install, old_python_bundle, with_postgres=False),
+        "install with SQLite under umask 027": partial(operator.install, bundle, with_postgres=False),
         "list the waiting uploads": operator.list_waiting_uploads,
         "back up and restore": operator.restore,
         "reboot": operator.reboot,
         "check the health as a monitoring user": operator.monitor,
         "read a bounce from Postfix": operator.read_bounce,
-        "change to a new Python": partial(change_python, operator, bundle),
         "move to PostgreSQL and go back": partial(move_and_go_back, operator),
         "move to PostgreSQL and restore its first backup": partial(move_to_postgres, operator),
         "rebuild the server": partial(rebuild_server, operator),
@@ -66,8 +65,8 @@ def main() -> None:
         help="after the installation, follow only the procedures with this in their title",
     )
     arguments = parser.parse_args()
-    if os.geteuid() or not all(map(shutil.which, ("debootstrap", "systemd-nspawn"))):
-        raise SystemExit("Run this as root, after `apt-get install debootstrap systemd-container`.")
+    if os.geteuid() or not all(map(shutil.which, ("debootstrap", "systemd-nspawn", "micromamba"))):
+        raise SystemExit("Run this as root, with micromamba, after `apt-get install debootstrap systemd-container`.")
 
     with own_control_group():
         debian = prepare_debian()

@@ -1,10 +1,11 @@
-"""Prepare the file system of a Debian 13 server, and build bundles with its Python. Both are cached in ``.cache/server``."""
+"""Prepare the file system of a Debian 13 server, and build bundles in it. Both are cached in ``.cache/server``."""
 
 import os
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
+
+from tests.server.pages import Passage
 
 ROOT = Path(__file__).parents[2]
 CACHE = (ROOT / ".cache").resolve() / "server"
@@ -13,6 +14,7 @@ _PACKAGES = (
     "ca-certificates cron curl dbus make openssh-client postfix postgresql python3 python3-venv rabbitmq-server sudo "
     "systemd systemd-sysv tzdata"
 )
+"""The previous release runs on Debian's Python."""
 _INSTALL_PACKAGES = f"""
 printf '#!/bin/sh\\nexit 101\\n' >/usr/sbin/policy-rc.d
 chmod +x /usr/sbin/policy-rc.d
@@ -25,23 +27,6 @@ rm /usr/sbin/policy-rc.d
 systemctl mask apt-daily.timer apt-daily-upgrade.timer
 echo server >/etc/hostname
 echo '127.0.0.1 localhost server' >/etc/hosts
-"""
-OLD_PYTHON = "3.11"
-"""The Python of Debian 12. It stays installed after an upgrade to Debian 13, until the operator removes it."""
-_INSTALL_OLD_PYTHON = f"""
-sed s/trixie/bookworm/ /etc/apt/sources.list >/etc/apt/sources.list.d/bookworm.list
-apt-get update
-DEBIAN_FRONTEND=noninteractive apt-get install --yes --no-install-recommends python{OLD_PYTHON}
-rm /etc/apt/sources.list.d/bookworm.list
-apt-get clean
-"""
-_REPACK_FOR_OLD_PYTHON = f"""
-cd /mnt
-tar -xzf *.tar.gz
-cd pmp-*/
-pip=$(echo wheels/pip-*.whl)
-python{OLD_PYTHON} "$pip/pip" --quiet download --only-binary :all: --find-links wheels -r pmp.lock -d wheels
-echo {OLD_PYTHON} >python
 """
 _CERTIFICATES = "/etc/ssl/certs/ca-certificates.crt"
 _NETWORK_VARIABLES = ("http_proxy", "https_proxy", "no_proxy", "PIP_INDEX_URL")
@@ -59,9 +44,17 @@ def prepare_debian() -> Path:
         shutil.copy("/etc/hosts", unfinished / "etc/hosts")
         _run_in(unfinished, _INSTALL_PACKAGES)
         unfinished.rename(folder)
-    if not (folder / f"usr/bin/python{OLD_PYTHON}").exists():
-        _run_in(folder, _INSTALL_OLD_PYTHON)
+    version = (ROOT / ".python-version").read_text().strip()
+    if not (folder / f"usr/local/bin/python{version}").is_symlink():
+        _install_python(folder)
     return folder
+
+
+def _install_python(debian: Path) -> None:
+    """Follow the manual before the server boots, because it then has no network. The umask is a hardened server's."""
+    commands = Passage((ROOT / "docs/operations/install.md").read_text()).section("Install Python").lines()
+    micromamba = f"--bind-ro={shutil.which('micromamba')}:/usr/local/bin/micromamba"
+    _run_with_mirrors(debian, "\n".join(["umask 027", *commands]), micromamba)
 
 
 def build_bundle(debian: Path, commit: str) -> Path:
@@ -71,34 +64,21 @@ def build_bundle(debian: Path, commit: str) -> Path:
     folder = CACHE / "bundles" / tree_hash
     if not folder.is_dir():
         print(f"Building the bundle of {commit}", flush=True)
-        checkout.mkdir(exist_ok=True)
-        _run_quietly(["sh", "-c", 'rm -rf "$0"/*', checkout])  # This keeps .venv.
+        shutil.rmtree(checkout, ignore_errors=True)  # Another commit's .venv may have another Python.
+        checkout.mkdir()
         _run_quietly(["git", "archive", f"--output={CACHE}/source.tar", commit])
         _run_quietly(["tar", "-C", checkout, "-xf", CACHE / "source.tar"])
-        _run_with_pip(debian, "make -C /mnt bundle", checkout)
+        _run_with_mirrors(debian, "make -C /mnt bundle", f"--bind={checkout}:/mnt")
         folder.parent.mkdir(exist_ok=True)
         (checkout / "dist").rename(folder)
     (archive,) = folder.glob("*.tar.gz")
     return archive
 
 
-def repack_for_old_python(debian: Path, archive: Path) -> Path:
-    """Return the same build as a bundle for ``OLD_PYTHON``. Adding its wheels is much faster than ``make bundle``."""
-    repacked = archive.parent / OLD_PYTHON / archive.name
-    if not repacked.exists():
-        with tempfile.TemporaryDirectory(dir=CACHE) as work:
-            copy = Path(shutil.copy(archive, work))
-            _run_with_pip(debian, _REPACK_FOR_OLD_PYTHON, copy.parent)
-            _run_quietly(["tar", "-C", work, "-czf", copy, archive.name.removesuffix(".tar.gz")])
-            repacked.parent.mkdir(exist_ok=True)
-            copy.rename(repacked)
-    return repacked
-
-
-def _run_with_pip(debian: Path, script: str, folder: Path) -> None:
-    """Run a script with the folder in /mnt. This machine's host names and certificates may lead to a mirror of the index."""
-    mounts = [f"--bind={folder}:/mnt", "--bind-ro=/etc/hosts", f"--bind-ro={_CERTIFICATES}"]
-    _run_in(debian, script, f"--setenv=PIP_CERT={_CERTIFICATES}", *mounts)
+def _run_with_mirrors(debian: Path, script: str, mount: str) -> None:
+    """Run a script with this machine's host names and certificates, which may lead to mirrors of the package indexes."""
+    variables = [f"--setenv={name}={_CERTIFICATES}" for name in ("PIP_CERT", "CURL_CA_BUNDLE")]
+    _run_in(debian, script, *variables, mount, "--bind-ro=/etc/hosts", f"--bind-ro={_CERTIFICATES}")
 
 
 def _run_in(folder: Path, script: str, *options: str) -> None:

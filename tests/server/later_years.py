@@ -1,23 +1,10 @@
-"""The procedures of a site's later years: a new Python, database, broker or server."""
+"""The procedures of a site's later years: a new database, broker or server."""
 
 import shutil
 import tempfile
-from pathlib import Path
 
-from tests.server.image import OLD_PYTHON
 from tests.server.pages import Passage
 from tests.server.procedures import Operator
-
-
-def change_python(operator: Operator, archive: Path) -> None:
-    """Remove the installation's Python, as an upgrade of Debian does, and install the same release for the new one."""
-    server, steps = operator.server, operator.page("upgrade").section("Upgrade Debian, Python, PostgreSQL or RabbitMQ")
-    server.run(steps.step(2).inline("systemctl"))
-    operator.back_up()
-    server.run(f"apt-get purge --yes '*python{OLD_PYTHON}*'")
-    assert "Python is gone" in server.attempt("pmp status").stdout
-    operator.unpack_and_install(archive)
-    server.run(*map(steps.step(5).inline, ("pmp topology", "pmp doctor", "systemctl")), steps.step(6).inline("pmp"))
 
 
 def _copy_to_postgres(operator: Operator) -> Passage:
