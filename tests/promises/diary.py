@@ -58,6 +58,7 @@ class Rejection(NamedTuple):
 
     key: Key
     changed_fields: frozenset[str]
+    is_revision: bool
 
 
 @dataclass(frozen=True, slots=True)

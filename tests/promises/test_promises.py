@@ -15,7 +15,7 @@ pytestmark = pytest.mark.long
 SEEDS = (
     *range(1, 31), 41, 49, 77, 102, 116, 177, 457, 822, 1148, 2330, 7064, 7720, 30441, 30602, 30909,
     60098, 60126, 60612, 60633, 70100, 70372, 70925, 80902, 90810, 100033, 110101, 140346, 180558,
-    190234, 190293, 190858,
+    190234, 190293, 190858, 200506, 200556,
 )  # fmt: skip
 """Each of the later seeds has broken a promise in a way that the first thirty do not."""
 

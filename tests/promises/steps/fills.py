@@ -55,17 +55,17 @@ async def correct(
     old = world.diary.records[no]
     changed_fields = frozenset(name for name, value in new.values.items() if value != old.values.get(name, ""))
     if counts["stored"] or counts["revised"]:
-        rejections = tuple(one for one in old.rejections if not _is_corrected(one, new, changed_fields))
+        rejections = tuple(one for one in old.rejections if not _is_corrected(one, new, changed_fields, is_revision))
         world.diary.records[no] = replace(new, state="active", earlier_versions=old.versions, rejections=rejections)
     else:
         state = "voided" if counts["voided"] else old.state
-        rejection = Rejection(new.key, frozenset(name for name in changed_fields if new.values[name]))
+        rejection = Rejection(new.key, frozenset(name for name in changed_fields if new.values[name]), is_revision)
         world.diary.records[no] = replace(old, state=state, rejections=(*old.rejections, rejection))
 
 
-def _is_corrected(rejection: Rejection, record: Record, changed_fields: frozenset[str]) -> bool:
+def _is_corrected(rejection: Rejection, record: Record, changed_fields: frozenset[str], is_revision: bool) -> bool:
     """Neither another quantity nor the version that was to be replaced corrects it, even with an updated address."""
-    if rejection.changed_fields:
+    if rejection.changed_fields or (rejection.is_revision and not is_revision):
         changed_fields &= rejection.changed_fields | _MAIN_FIELDS
     return record.key == rejection.key and bool(changed_fields)
 
