@@ -8,7 +8,7 @@ from itertools import groupby, takewhile
 from operator import itemgetter
 
 _STEP = re.compile(
-    r"(?:SCAN|SEARCH) (?P<name>\w+)(?: USING (?P<automatic>AUTOMATIC )?(?:PARTIAL )?(?:COVERING )?"
+    r"(?:SCAN|SEARCH) (?P<name>\w+)(?: EXISTS)?(?: USING (?P<automatic>AUTOMATIC )?(?:PARTIAL )?(?:COVERING )?"
     r"(?:INDEX(?: (?P<index>\w+))?|(?P<key>(?:INTEGER )?PRIMARY KEY)))?(?: \((?P<terms>.*)\))?"
 )
 _POSTGRES_INDEXES = """
