@@ -14,8 +14,11 @@ from store.contract import Transaction
 from store.fields import build_from_row, run_with_attribute_parameters
 
 _DAY: Final = timedelta(days=1)
-RESUMED_AGE_MAX: Final = timedelta(days=366)
-"""Finding the next fill reads all of a dispenser's records, which are few only while it has not reported for long."""
+LATE_FILL_AGE_MAX: Final = timedelta(days=366)
+"""The days after a late fill are owed again for this long."""
+_RESUMED_AGE_MAX: Final = 2 * LATE_FILL_AGE_MAX
+"""Even such a fill can be voided for a year. Finding the next fill reads all of a dispenser's records, which are few only
+while it has not reported for long."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -44,7 +47,7 @@ async def end(tx: Transaction, dispenser: str, *, dispensed_on: date, filled_on:
 async def resume(tx: Transaction, dispensers: Collection[str], *, today: date) -> set[str]:
     """Extend each exemption whose ending fill was voided up to the next active fill. Return the dispensers that had one."""
     resumed = set()
-    for exemption in await _load_with_voided_fill(tx, dispensers, since=today - RESUMED_AGE_MAX):
+    for exemption in await _load_with_voided_fill(tx, dispensers, since=today - _RESUMED_AGE_MAX):
         next_fill_on = await _find_next_fill_day(tx, exemption)
         if next_fill_on == exemption.ending_fill_on:  # Another fill of that day is still active.
             continue

@@ -156,7 +156,7 @@ async def _end_exemption_with_fill(submission: DispenserSubmission) -> None:
         filled_on = max(filled_days, default=dispensed_on)
         await fill_ended_exemptions.end(context.tx, dispenser.dispenser, dispensed_on=dispensed_on, filled_on=filled_on)
         # No other day of the exemption has a fill, so even the days from before an upgrade are known.
-        await restore_gaps(context, dispenser, dispensed_on, last_day, age_max=fill_ended_exemptions.RESUMED_AGE_MAX)
+        await restore_gaps(context, dispenser, dispensed_on, last_day, age_max=fill_ended_exemptions.LATE_FILL_AGE_MAX)
 
 
 async def resume_exemptions(context: Context, with_voids: Sequence[Dispenser]) -> None:

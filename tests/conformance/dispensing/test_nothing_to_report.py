@@ -125,3 +125,11 @@ async def test_an_exemption_that_was_taken_back_does_not_resume(month):
     await month.send(DispenserExemptionEnded(dispenser=DEA, ended_on=june(1)))
     await month.send_file(11, fill(9, status="02"))
     assert (await read_ends(month), await month.missing_days()) == ([], [(june(2), june(8))])
+
+
+@pytest.mark.long
+async def test_the_exemption_resumes_if_a_fill_with_last_years_date_is_voided(month):
+    await month.send_file(370, fill(5))
+    assert await read_ends(month) == [june(4)]
+    await month.send_file(375, fill(5, status="02"))
+    assert (await read_ends(month), await month.missing_days()) == ([None], [])
