@@ -168,6 +168,7 @@ class Diary:
     merges: dict[int, set[tuple[Name, str]]] = field(default_factory=dict)
     """The names and sexes that an administrator has merged, by the number of the merge."""
     has_patient_decision: bool = False
+    has_separation: bool = False
     """Whether an administrator has decided a possible patient match or mix-up."""
 
     def copy(self) -> Diary:

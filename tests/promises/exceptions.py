@@ -25,6 +25,7 @@ def is_search_unrecognized(diary: Diary, search: Search, record: Record) -> bool
         _is_name_too_different(search, record)
         or _was_left_unopened(diary, search, record)
         or _may_be_another_persons(diary, search, record)
+        or _has_moved_after_separation(diary, search, record)
     )
 
 
@@ -64,6 +65,12 @@ def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> boo
         return True
     has_other_key = any(one.form.sex != "right" for one in (record, *search.shown))
     return has_other_key and (has_namesake or diary.has_patient_decision)
+
+
+def _has_moved_after_separation(diary: Diary, search: Search, record: Record) -> bool:
+    """matching.md, "Separate two people in one report": A fill in a new ZIP code is only a possible match."""
+    zip_codes = {shown.values["PAT16"] for shown in search.shown}
+    return diary.has_separation and bool(zip_codes) and record.values["PAT16"] not in zip_codes
 
 
 def may_have_lost_its_past(records: Iterable[Record]) -> bool:

@@ -1,11 +1,13 @@
 """In random stories, what the product has told its users stays true."""
 
+from dataclasses import replace
 from unittest.mock import patch
 
 import pytest
 
 from tests.promises.checks.reviews import a_completed_review_is_not_missed
 from tests.promises.play import explain, play, play_seed
+from tests.promises.sight import Sight
 from tests.promises.steps import fills, patients, site
 from tests.promises.stories import Step, invent_story
 from tests.promises.world import open_world
@@ -45,3 +47,15 @@ async def test_a_broken_promise_is_noticed_and_its_story_shrinks(world):
         (kind,) = await play(world, story, promises)
         _, *steps = (await explain(world, story, kind)).splitlines()
     assert [step.strip() for step in steps] == ["search()", "fill(no=1)"]
+
+
+async def test_a_files_ignored_duplicate_does_not_hide_a_fill_that_a_search_could_show(world):
+    await fills.fill(world, no=1, patient="namesake", prescriber="Benjamin", pharmacy="Oak", sex="U")
+    await fills.fill(world, no=2, prescriber="Benjamin")
+    own = world.diary.records[2]
+    await fills.submit(world, (fills.NEW, replace(own, values=own.values | {"PAT19": "M"})))
+    await world.project()
+    await patients.search(world, patient="namesake", detail="zip")
+    await fills.fill(world, no=3)
+    await world.project()
+    assert 3 in [record.no for record in await Sight(world).read_blamed_records()]

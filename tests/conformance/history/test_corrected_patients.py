@@ -225,8 +225,8 @@ async def test_everything_follows_a_chain_of_corrections(office, spellings, reme
 @pytest.mark.parametrize("remedy", ["revise", "void first"])
 async def test_a_chain_carries_nothing_from_or_through_somebody_else(office, spellings, remedy):
     await correct_in_steps(office, spellings, remedy)
-    # The searches were for her own name and birth date, and her records arrived after them, so they count by themselves.
-    was_searched_as_new = spellings[0] == MAN and remedy == "void first"
+    # The searches were for her own name and birth date, and her records became hers after them, so they count by themselves.
+    was_searched_as_new = spellings[0] == MAN
     assert (await count_accesses(office), await is_reviewed(office)) == (0, was_searched_as_new)
     assert await audit_reports(office) == []
 

@@ -117,6 +117,19 @@ async def test_a_search_for_a_new_patient_counts_although_it_finds_a_namesake(
     assert (10 in await story.list_missed()) == (treats_namesake or not has_searched)
 
 
+@pytest.mark.parametrize("then", ["nothing", "ignored duplicate", "void"])
+async def test_a_namesakes_review_counts_only_if_the_patient_had_no_fill_then(story, then):
+    await story.fill(0, BETH | NO_SEX, prescriber=COLLEAGUE)
+    own = await story.fill(1, ANN, prescriber=COLLEAGUE)
+    changes = {"void": {"status": "void"}, "ignored duplicate": {"patient": own["patient"] | MALE}}
+    await bring(story.store, own | changes.get(then, {}), now=START + 2 * DAY)
+    await story.settle()
+    await story.review(10, "BETH")
+    await bring(story.store, own, now=START + 10 * DAY + timedelta(minutes=1))
+    await story.fill(10, ANN)
+    assert (10 in await story.list_missed()) == (then != "void")
+
+
 @on_sqlite
 @pytest.mark.parametrize("sexes", ["FF", "UF", "FU", "UU"])
 @pytest.mark.parametrize("has_searched", [True, False])

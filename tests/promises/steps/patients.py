@@ -112,6 +112,7 @@ async def decide(
     if answer is None:
         return None
     world.diary.has_patient_decision = True
+    world.diary.has_separation |= how == "accept" and proposal.kind != "merge"
     if how == "accept" and "proposal" in answer.result:
         merged = [record for record in world.diary.active_records if _make_key(record) in proposal.patient_ids]
         world.diary.merges[answer.result["proposal"]] = {(record.name, record.sex) for record in merged}
