@@ -12,13 +12,15 @@ from messages.patient import PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
 from tests.helpers.databases import change, rows
-from tests.helpers.histories import SearchOffice
+from tests.helpers.histories import OFFICE, SearchOffice
+from tests.helpers.idle import run_until_idle
 from tests.helpers.merges import DECISION, ELSEWHERE, repeat_migration
 from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import load_drugs
 from tests.helpers.records import bring, record
 from tests.helpers.reporting_month import ReportingMonth, fill
 from tests.unit.handlers.bench import example_programme
+from workers.projection.projection import TreatmentsProjection
 
 pytestmark = pytest.mark.long
 on_sqlite = pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)
@@ -356,3 +358,13 @@ async def test_a_files_date_sold_moves_the_end_of_the_supply(store):
     await month.send_file(12, fill(2, DSP10="30", DSP17="20260611"))
     await SearchOffice(store, now=month.now).read_all()
     assert await rows(store, "SELECT began_on, supply_ends_on FROM treatments") == [("2026-06-02", "2026-07-10")]
+
+
+async def test_a_record_is_projected_once_if_a_differing_duplicate_arrives_first(store):
+    month = await ReportingMonth.begin(store)
+    projection = TreatmentsProjection(store, OFFICE, lambda: month.now, "one")
+    await run_until_idle(projection)  # Its first run is a rebuild.
+    await month.send_file(3, fill(2))
+    await month.send_file(4, fill(2, DSP10="7"))
+    await run_until_idle(projection)
+    assert await rows(store, "SELECT count(*) FROM patient_records") == [(1,)]
