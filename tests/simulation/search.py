@@ -21,6 +21,7 @@ WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_histor
 """What people write in tickets, cases and alerts: stored, shown in the portal, and nowhere else (rules 27, 28)."""
 MAY_NUMBER = frozenset(
     {"patient_records", "missed_reviews", "open_errors", "error_subjects", "submissions", "outbox", "inbox"}
+    | {"clinical_alerts", "ended_alerts", "rejected_new_records"}
 )
 """Prescription numbers alone: what follows the records, and reports to whoever handed them in (rule 47)."""
 _NUMBER = re.compile(r"RXQ\d{7}")

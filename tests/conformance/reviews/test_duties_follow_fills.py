@@ -1,6 +1,7 @@
 """Review duties follow the fills and their people, not the keys and numbers under which they arrive (rules 51–55, 105–107)."""
 
 from datetime import timedelta
+from unittest.mock import patch
 
 import pytest
 
@@ -10,6 +11,7 @@ from messages.account import AccountDeactivated
 from messages.history import HistoryActivityRequested
 from messages.patient import PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
+from store.reviews import treatments
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, SearchOffice
@@ -366,5 +368,8 @@ async def test_a_record_is_projected_once_if_a_differing_duplicate_arrives_first
     await run_until_idle(projection)  # Its first run is a rebuild.
     await month.send_file(3, fill(2))
     await month.send_file(4, fill(2, DSP10="7"))
-    await run_until_idle(projection)
+    with patch.object(treatments, "add_records", wraps=treatments.add_records) as add_records:
+        await run_until_idle(projection)
+    # After a duplicate key, the step would be repeated. But PostgreSQL logs that key.
+    assert {len(call.args[1]) for call in add_records.call_args_list} == {1}
     assert await rows(store, "SELECT count(*) FROM patient_records") == [(1,)]
