@@ -1,6 +1,7 @@
 """A patient report warns of a rejected record for exactly as long as it is awaited (rules 47, 93)."""
 
 from collections.abc import Iterable
+from itertools import chain
 
 from messages.history_report import Caution
 from tests.promises.checks import Breaches
@@ -11,14 +12,14 @@ from tests.promises.world import World
 
 async def a_report_that_lacks_a_rejected_record_is_not_certain(world: World, sight: Sight) -> Breaches:
     """That holds for each report with the name and ZIP code that the record has, or with the fill that it should correct."""
-    lists = await sight.read_lists("open_errors")
-    awaited = {(error.prescription_number, error.fill_number) for errors in lists.values() for error in errors}
+    errors = chain.from_iterable((await sight.read_lists("open_errors")).values())
+    awaited = {(error.prescription_number, error.fill_number, error.partial_fill) for error in errors}
     for report in await sight.read_reports():
         shown = world.diary.list_records(report)
         for record in world.diary.records.values():
             is_missing = record.state == "rejected" and not record.rejections and _is_named_alike(record, shown)
             is_outdated = record.rejections and record in shown
-            fill = record.key.prescription_number, str(record.key.fill_number)
+            fill = record.key.prescription_number, str(record.key.fill_number), str(record.key.partial_fill)
             is_awaited = fill in awaited and world.is_recent(record.key.filled_on)
             if not (is_awaited and (is_missing or is_outdated)):
                 continue
