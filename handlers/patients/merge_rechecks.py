@@ -10,12 +10,14 @@ pharmacy revises that number out of Jonh's records, he becomes a patient of his 
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
+from dataclasses import replace
 from datetime import datetime
+from itertools import product
 from typing import Final, NamedTuple
 
 from handlers.patients.duplicates import describe_evidence
 from handlers.patients.keys import extract_keys
-from handlers.patients.match_evidence import is_supported
+from handlers.patients.match_evidence import is_supported, update_outdated_matches
 from handlers.patients.merge_rule import MergeEvidence, load_merge_evidence
 from handlers.patients.model import compare_patients
 from handlers.patients.persons import load_patients
@@ -168,6 +170,7 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
         if await is_supported(tx, match):
             await proposals.reopen_ended(recording_tx, match.no, now=now)
     await _reassign_mix_ups(recording_tx, patient_id, source_id, decision)
+    await _reassign_matches(tx, {patient_id, source_id}, now)
     # The recount keeps each patient's own alerts, and finds that their prescribers were notified already.
     await alerts.copy_crossings(tx, patient_id, source_id)
     await treatments.mark_for_recount(tx, affected_ids)
@@ -179,6 +182,27 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
         changes=recording_tx.changes,
     )
     await audit.append(tx, [entry], now=now, keys=audit_keys)
+
+
+async def _reassign_matches(tx: Transaction, patient_ids: Set[str], now: datetime) -> None:
+    """Give each pending match with a third patient to whichever of two unmerged patients has the records that suggested it."""
+    for match in await proposals.load_matches(tx, patient_ids, "open"):
+        third_ids = (
+            set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values()) - patient_ids
+        )
+        for patient_id, third_id in product(sorted(patient_ids), third_ids):
+            moved = replace(match, patient_id=patient_id, other_id=third_id, evidence=())
+            if not await proposals.load_by_patients(tx, patient_id, third_id) and await is_supported(tx, moved):
+                people = await load_patients(tx, extract_keys({patient_id, third_id}))
+                evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
+                keys = (
+                    {entry.key for person in people if person.decided_id == one for entry in person.entries}
+                    for one in (patient_id, third_id)
+                )
+                await proposals.propose_match(tx, patient_id, third_id, _describe_likeness(evidence, *keys), now=now)
+                await treatments.mark_for_recount(tx, [third_id])
+        if third_ids and not await is_supported(tx, match):
+            await update_outdated_matches(tx, [match], now)
 
 
 async def _reassign_mix_ups(tx: Transaction, patient_id: str, source_id: str, decision: Decision) -> None:
