@@ -187,22 +187,26 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
 async def _reassign_matches(tx: Transaction, patient_ids: Set[str], now: datetime) -> None:
     """Give each pending match with a third patient to whichever of two unmerged patients has the records that suggested it."""
     for match in await proposals.load_matches(tx, patient_ids, "open"):
-        third_ids = (
-            set((await patients.find_patient_ids(tx, [match.patient_id, match.other_id])).values()) - patient_ids
-        )
+        current_ids = await patients.find_patient_ids(tx, [match.patient_id, match.other_id])
+        third_ids = set(current_ids.values()) - patient_ids
         for patient_id, third_id in product(sorted(patient_ids), third_ids):
             moved = replace(match, patient_id=patient_id, other_id=third_id, evidence=())
             if not await proposals.load_by_patients(tx, patient_id, third_id) and await is_supported(tx, moved):
-                people = await load_patients(tx, extract_keys({patient_id, third_id}))
-                evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
-                keys = (
-                    {entry.key for person in people if person.decided_id == one for entry in person.entries}
-                    for one in (patient_id, third_id)
-                )
-                await proposals.propose_match(tx, patient_id, third_id, _describe_likeness(evidence, *keys), now=now)
+                likeness = await _load_likeness(tx, patient_id, third_id)
+                await proposals.propose_match(tx, patient_id, third_id, likeness, now=now)
                 await treatments.mark_for_recount(tx, [third_id])
         if third_ids and not await is_supported(tx, match):
             await update_outdated_matches(tx, [match], now)
+
+
+async def _load_likeness(tx: Transaction, patient_id: str, other_id: str) -> set[str]:
+    """Return what the records of two patients have in common."""
+    people = await load_patients(tx, extract_keys({patient_id, other_id}))
+    evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
+    keys_by_id: dict[str, set[str]] = defaultdict(set)
+    for person in people:
+        keys_by_id[person.decided_id].update(entry.key for entry in person.entries)
+    return _describe_likeness(evidence, keys_by_id[patient_id], keys_by_id[other_id])
 
 
 async def _reassign_mix_ups(tx: Transaction, patient_id: str, source_id: str, decision: Decision) -> None:
