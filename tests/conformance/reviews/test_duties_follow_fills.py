@@ -9,7 +9,7 @@ from handlers.measures.counting import measure
 from handlers.measures.quarters import Quarter
 from messages.account import AccountDeactivated
 from messages.history import HistoryActivityRequested
-from messages.patient import PatientMergeDeclined, PatientMixReported
+from messages.patient import PatientMerged, PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
 from store.reviews import treatments
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
@@ -142,6 +142,20 @@ async def test_a_later_namesake_does_not_undo_a_search_with_a_typo(story, sexes,
         await story.review(10, name=("Robin", "Exampel", "1980-01-01"))
     await story.fill(10, ANN | {"gender": sexes[0]})
     await story.fill(11, BETH | {"gender": sexes[1]}, prescriber=COLLEAGUE)
+    assert await story.list_missed() == ([] if has_searched else [10])
+
+
+@on_sqlite
+@pytest.mark.parametrize("has_searched", [True, False])
+async def test_a_merged_misspelling_does_not_let_a_namesake_undo_a_search(story, has_searched):
+    if has_searched:
+        await story.review(10, name=("Robbin", *ROBIN[1:]))
+    await story.fill(10)
+    await story.review(20)
+    await story.fill(20, {"last_name": "EXAMPEL"}, prescriber=COLLEAGUE)
+    first_id, *other_ids = [key for (key,) in await rows(story.store, "SELECT patient_key FROM patient_records")]
+    await story.send(PatientMerged(patient_id=first_id, same_as=tuple(other_ids), **DECISION))
+    await story.fill(21, MALE, prescriber=COLLEAGUE)
     assert await story.list_missed() == ([] if has_searched else [10])
 
 
