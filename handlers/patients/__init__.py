@@ -29,6 +29,6 @@ Read the main modules in this order:
 4. ``search.py`` and ``matching.py`` find the patients that match a user's search, and ``hints.py`` adds similar ones.
 5. ``duplicates.py`` and ``blocking_keys.py`` make proposals, and ``decisions.py`` handles the administrators' decisions.
 6. ``merge_rule.py``, ``automatic_merges.py`` and ``merge_rechecks.py`` make automatic merges, if the site has turned them on, and
-   undo those that the records no longer support.
+   undo those that the records no longer support. ``undone_merges.py`` finishes every undo.
 7. ``corrections.py`` lets reviews and alerts follow a patient whose spelling a pharmacy has corrected.
 """

@@ -10,9 +10,11 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patients.alerted_persons import reassign_alerts
 from handlers.patients.keys import split_patient_id
 from handlers.patients.lookup import load_patient_lookup
 from handlers.patients.match_evidence import reopen_supported_matches
+from handlers.patients.undone_merges import divide_patient
 from handlers.registry import handles
 from messages.patient import (
     PatientMerged,
@@ -24,7 +26,7 @@ from messages.patient import (
     PatientToldApart,
 )
 from store.contract import Transaction
-from store.patients import identities, merge_checks, patients, proposals
+from store.patients import alerts, identities, merge_checks, patients, proposals
 from store.patients.patients import Decision
 from store.patients.proposals import Proposal, State
 from store.reviews import corrections, treatments
@@ -55,6 +57,7 @@ async def merged(context: HandlerContext[PatientMerged]) -> Done:
     source_ids = current_ids - {target_id}
     if not source_ids:
         return Done({"patient_id": target_id, "merged": 0})
+    await alerts.remember_alerts(context.tx, {target_id, *source_ids})  # The merge may be undone.
     key_count, proposal_number = await merge_patients(context.tx, source_ids, target_id, _build_decision(context))
     return Done({"patient_id": target_id, "merged": key_count, "proposal": proposal_number})
 
@@ -103,9 +106,7 @@ async def _finish_split(context: HandlerContext[Any], affected_ids: Set[str]) ->
     """Count the patients again, and return those who are separate now."""
     await proposals.record_unmerge(context.tx, sorted(affected_ids), _build_decision(context))
     await corrections.drop_between(context.tx, affected_ids)
-    await treatments.mark_for_recount(context.tx, affected_ids)
-    current_ids = {await patients.find_patient_id(context.tx, patient_id) for patient_id in affected_ids}
-    sorted_ids: list[JsonValue] = [*sorted(current_ids)]
+    sorted_ids: list[JsonValue] = [*sorted(await divide_patient(context.tx, affected_ids, _build_decision(context)))]
     return Done({"patient_ids": sorted_ids})
 
 
@@ -231,6 +232,7 @@ async def _reassess_key(context: HandlerContext[Any], key: str, mix_up_state: St
 
     The open proposals about the key end, and its possible mix-up, if it has one, gets ``mix_up_state``.
     """
+    await reassign_alerts(context.tx, {key, *await patients.load_split_patient_ids(context.tx, key)})
     await treatments.mark_for_recount(context.tx, [key])
     await proposals.end_key_proposals(context.tx, key, mix_up_state, _build_decision(context))
     await identities.compare_again(context.tx, key)

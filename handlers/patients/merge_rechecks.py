@@ -10,25 +10,21 @@ pharmacy revises that number out of Jonh's records, he becomes a patient of his 
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence, Set
-from dataclasses import replace
 from datetime import datetime
-from itertools import product
 from typing import Final, NamedTuple
 
-from handlers.patients.duplicates import describe_evidence
 from handlers.patients.keys import extract_keys
-from handlers.patients.match_evidence import is_supported, update_outdated_matches
+from handlers.patients.match_evidence import is_supported
 from handlers.patients.merge_rule import MergeEvidence, load_merge_evidence
-from handlers.patients.model import compare_patients
 from handlers.patients.persons import load_patients
+from handlers.patients.undone_merges import describe_likeness, divide_patient
 from store.contract import Transaction
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
-from store.patients import alerts, merge_checks, patients, proposals
+from store.patients import merge_checks, patients, proposals
 from store.patients.patients import KEY_DIGITS, SYSTEM, Decision, Move
 from store.patients.proposals import Proposal
-from store.reviews import treatments
 
 _MIX_UP_EVIDENCE: Final = "an automatic merge lost its evidence after an administrator merged this patient"
 
@@ -112,7 +108,7 @@ def _find_doubt(step: _Step, evidence: MergeEvidence, matches: Sequence[Proposal
     dependent_matches = [match for match in matches if _depends_on(match, step)]
     if not reason_not_to_merge or any(map(_is_confirmed_by_administrator, dependent_matches)):
         return None
-    return _Doubt(step, reason_not_to_merge, dependent_matches, _describe_likeness(evidence, moved_keys, earlier_keys))
+    return _Doubt(step, reason_not_to_merge, dependent_matches, describe_likeness(evidence, moved_keys, earlier_keys))
 
 
 def _depends_on(match: Proposal, step: _Step) -> bool:
@@ -153,11 +149,6 @@ def _list_automatic_steps(unmerged_ids: Sequence[str], moves: Sequence[Move]) ->
         owners |= dict.fromkeys(moved_ids, move.to_patient_id)
 
 
-def _describe_likeness(evidence: MergeEvidence, keys: Set[str], other_keys: Set[str]) -> set[str]:
-    variants, others = evidence.list_variants(keys), evidence.list_variants(other_keys)
-    return describe_evidence(compare_patients(variants, others, evidence.counts)) if variants and others else set()
-
-
 async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: AuditKeys, now: datetime) -> None:
     """Take a patient out of a merge. The match is pending again if the records still suggest it (rule 60)."""
     source_id = doubt.step.move.from_patient_id
@@ -169,11 +160,7 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
         await proposals.end_merge(recording_tx, match, {*doubt.evidence, explanation}, decision)
         if await is_supported(tx, match):
             await proposals.reopen_ended(recording_tx, match.no, now=now)
-    await _reassign_mix_ups(recording_tx, patient_id, source_id, decision)
-    await _reassign_matches(tx, {patient_id, source_id}, now)
-    # The recount keeps each patient's own alerts, and finds that their prescribers were notified already.
-    await alerts.copy_crossings(tx, patient_id, source_id)
-    await treatments.mark_for_recount(tx, affected_ids)
+    await divide_patient(recording_tx, affected_ids, decision)
     entry = AuditEntry(
         actor="pmp",
         act="patient.merge_undone",
@@ -182,45 +169,3 @@ async def _undo(tx: Transaction, patient_id: str, doubt: _Doubt, audit_keys: Aud
         changes=recording_tx.changes,
     )
     await audit.append(tx, [entry], now=now, keys=audit_keys)
-
-
-async def _reassign_matches(tx: Transaction, patient_ids: Set[str], now: datetime) -> None:
-    """Give each pending match with a third patient to whichever of two unmerged patients has the records that suggested it."""
-    for match in await proposals.load_matches(tx, patient_ids, "open"):
-        current_ids = await patients.find_patient_ids(tx, [match.patient_id, match.other_id])
-        third_ids = set(current_ids.values()) - patient_ids
-        for patient_id, third_id in product(sorted(patient_ids), third_ids):
-            moved = replace(match, patient_id=patient_id, other_id=third_id, evidence=())
-            if not await proposals.load_by_patients(tx, patient_id, third_id) and await is_supported(tx, moved):
-                likeness = await _load_likeness(tx, patient_id, third_id)
-                await proposals.propose_match(tx, patient_id, third_id, likeness, now=now)
-                await treatments.mark_for_recount(tx, [third_id])
-        if third_ids and not await is_supported(tx, match):
-            await update_outdated_matches(tx, [match], now)
-
-
-async def _load_likeness(tx: Transaction, patient_id: str, other_id: str) -> set[str]:
-    """Return what the records of two patients have in common."""
-    people = await load_patients(tx, extract_keys({patient_id, other_id}))
-    evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
-    keys_by_id: dict[str, set[str]] = defaultdict(set)
-    for person in people:
-        keys_by_id[person.decided_id].update(entry.key for entry in person.entries)
-    return _describe_likeness(evidence, keys_by_id[patient_id], keys_by_id[other_id])
-
-
-async def _reassign_mix_ups(tx: Transaction, patient_id: str, source_id: str, decision: Decision) -> None:
-    """Correct the proposals that say that one patient may be two people (mix-ups), after ``source_id`` has left a merge.
-
-    The patient who left gets one if their records contradict each other. The one who stays loses the model's if theirs do not.
-    """
-    evidence_by_id = {
-        person.decided_id: person.evidence
-        for person in await load_patients(tx, extract_keys({patient_id, source_id}))
-        if person.evidence
-    }
-    if source_id in evidence_by_id:
-        await proposals.propose_mix_up(tx, source_id, evidence_by_id[source_id], now=decision.now)
-    for mix_up in await proposals.load_mix_ups(tx, patient_id):
-        if mix_up.state == "open" and mix_up.is_models_mix_up and patient_id not in evidence_by_id:
-            await proposals.withdraw_mix_up(tx, mix_up.no, decision)

@@ -4,18 +4,18 @@ Namesakes are different people with the same name and birth date. Until an admin
 under which treatments and alerts are stored. So their fills must show who is meant.
 """
 
-from collections.abc import Callable, Iterable
-from datetime import date, timedelta
+from collections.abc import Iterable
 from typing import Any
 
 from handlers.context import HandlerContext
+from handlers.patients.alerted_persons import find_alerted_person
 from handlers.patients.persons import LoadedPatient
 from handlers.patients.search import Search
 from handlers.reviews.attribution import attribute_rows
 from handlers.reviews.projection import read_patient_record
 from store.reviews import treatments
 from store.reviews.reviews import Numbers
-from store.reviews.treatments import PatientRecord, Treatment
+from store.reviews.treatments import Treatment
 from store.reviews.work_lists import Alert
 
 
@@ -38,45 +38,22 @@ async def find_own_namesakes(
     namesakes = list_namesakes(search, shared_id)
     running = await load_running_treatments(context, [shared_id], numbers) if namesakes else ()
     since = min((treatment.began_on for treatment in running), default="")
-    return await _select_by_fills(context, namesakes, numbers, lambda fill: fill.filled_on >= since)
+    selected = set()
+    for person in namesakes:
+        rows = [entry.row for entry in person.entries]
+        fills = await attribute_rows(context.tx, [read_patient_record(row) for row in rows], rows)
+        if any(fill.prescriber in numbers and fill.filled_on >= since for fill in fills):
+            selected.add(person.patient_id)
+    return selected
 
 
-async def find_alerted_namesakes(
-    context: HandlerContext[Any], search: Search, alert: Alert, numbers: Numbers
-) -> set[str]:
-    """Return which of the namesakes under an alert's ID had a fill of this prescriber that counted during the alert."""
-    namesakes = list_namesakes(search, alert.patient_id)
-    counts_prescribers = alert.rule == "prescribers_and_dispensers"
-    if counts_prescribers:  # Such an alert is raised on the day of one of its patient's fills, from any prescriber.
-        namesakes = [
-            person for person in namesakes if any(entry.row["filled_on"] == alert.raised_on for entry in person.entries)
-        ]
-
-    def is_during_alert(fill: PatientRecord) -> bool:
-        days = context.policy.alert_window_days if counts_prescribers else fill.days_supply
-        ends_on = date.fromisoformat(fill.sold_on or fill.filled_on) + timedelta(days=days)
-        return fill.filled_on <= max(alert.raised_on, alert.continued_on) and ends_on.isoformat() >= alert.raised_on
-
-    return await _select_by_fills(context, namesakes, numbers, is_during_alert)
+def find_alerted_namesake(search: Search, alert: Alert) -> set[str]:
+    """Return which of the namesakes under an alert's ID it concerns, or nothing if there are none or that is unknown."""
+    person = find_alerted_person(list_namesakes(search, alert.patient_id), alert.raised_on, alert.prescription)
+    return {person.patient_id} if person else set()
 
 
 def list_namesakes(search: Search, shared_id: str) -> list[LoadedPatient]:
     """Return the people who share an ID, or nothing if it is one person's."""
     people = [person for person in search.known.values() if person.decided_id == shared_id and not person.is_animal]
     return people if len(people) > 1 else []
-
-
-async def _select_by_fills(
-    context: HandlerContext[Any],
-    people: Iterable[LoadedPatient],
-    numbers: Numbers,
-    counts: Callable[[PatientRecord], bool],
-) -> set[str]:
-    """Return the IDs of those people who have a fill of this prescriber that counts."""
-    selected = set()
-    for person in people:
-        rows = [entry.row for entry in person.entries]
-        fills = await attribute_rows(context.tx, [read_patient_record(row) for row in rows], rows)
-        if any(fill.prescriber in numbers and counts(fill) for fill in fills):
-            selected.add(person.patient_id)
-    return selected
