@@ -14,8 +14,8 @@ class Alert(NamedTuple):
     rule: str
     raised_on: str
     prescriber: str
-    prescription: str
-    """The prescription that raised the alert. It is empty if an earlier release stored the alert."""
+    fill: str
+    """The fill that raised the alert. It is empty if an earlier release stored the alert."""
 
 
 async def has_open_review(tx: Transaction, patient_id: str, prescriber: str, *, today: date, due_to: date) -> bool:

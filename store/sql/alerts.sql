@@ -29,20 +29,20 @@ WHERE state = 'posted' AND posted_at >= :from_at AND posted_at < :to_at AND no >
 -- name: clinical_of
 -- The clinical alerts of these patients.
 SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
-    notified_mme_tenths, was_certain, is_unsent, viewed_on, prescription
+    notified_mme_tenths, was_certain, is_unsent, viewed_on, fill
 FROM clinical_alerts
 WHERE patient_id {in texts :patients}
 
 -- name: put_clinical
 -- Rule 29: Stores a clinical alert, or its current state. A stored alert keeps viewed_on, which a search may just have set.
 INSERT INTO clinical_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill,
-    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent, viewed_on, prescription)
+    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent, viewed_on, fill)
 VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill,
-    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent, :viewed_on, :prescription)
+    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent, :viewed_on, :fill)
 ON CONFLICT (patient_id, rule, raised_on, prescriber) DO UPDATE SET noticed_on = excluded.noticed_on,
     is_doubtful = excluded.is_doubtful, is_quiet = excluded.is_quiet, has_doubted_fill = excluded.has_doubted_fill,
     continued_on = excluded.continued_on, last_on = excluded.last_on, notified_mme_tenths = excluded.notified_mme_tenths,
-    was_certain = excluded.was_certain, is_unsent = excluded.is_unsent, prescription = excluded.prescription
+    was_certain = excluded.was_certain, is_unsent = excluded.is_unsent, fill = excluded.fill
 
 -- name: mark_sent
 -- Rule 29: An email has announced the alerts that were found for a prescriber on a day.
@@ -67,13 +67,13 @@ WHERE patient_id = :patient_id AND rule = :rule AND raised_on = :raised_on AND p
 
 -- name: add_ended
 INSERT INTO ended_alerts (patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill,
-    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent, viewed_on, prescription)
+    continued_on, last_on, notified_mme_tenths, was_certain, is_unsent, viewed_on, fill)
 VALUES (:patient_id, :rule, :raised_on, :prescriber, :noticed_on, :is_doubtful, :is_quiet, :has_doubted_fill,
-    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent, :viewed_on, :prescription)
+    :continued_on, :last_on, :notified_mme_tenths, :was_certain, :is_unsent, :viewed_on, :fill)
 
 -- name: ended_of
 SELECT patient_id, rule, raised_on, prescriber, noticed_on, is_doubtful, is_quiet, has_doubted_fill, continued_on, last_on,
-    notified_mme_tenths, was_certain, is_unsent, viewed_on, prescription
+    notified_mme_tenths, was_certain, is_unsent, viewed_on, fill
 FROM ended_alerts WHERE patient_id = :patient_id
 
 -- name: drop_ended

@@ -1,10 +1,10 @@
 -- name: alerted
 -- A patient's rows on the prescribers' lists of clinical alerts. lists.alerts has the same condition.
-SELECT patient_id, rule, raised_on, prescriber, prescription FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, fill FROM clinical_alerts
 WHERE patient_id = :patient_id AND (raised_on >= :since OR continued_on >= :since)
 
 -- name: unviewed
-SELECT patient_id, rule, raised_on, prescriber, prescription FROM clinical_alerts
+SELECT patient_id, rule, raised_on, prescriber, fill FROM clinical_alerts
 WHERE patient_id = :patient_id AND viewed_on < noticed_on
 
 -- name: view_alert

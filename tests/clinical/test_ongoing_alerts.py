@@ -359,6 +359,20 @@ async def test_a_correction_on_the_day_of_a_view_reopens_an_alert_only_with_news
     assert [alert.is_viewed for alert in await practice.list_alerts()] == [is_viewed]
 
 
+@pytest.mark.parametrize("was_emailed", [True, False])
+async def test_an_alert_that_was_viewed_before_the_real_risk_is_emailed_once(practice, was_emailed):
+    await practice.register(0)
+    wrong = {"prescription_number": f"wrong{was_emailed}"}
+    await practice.clinic.fill(p.MORPHINE_ER_60, 60, 30, 0, **wrong)
+    await practice.clinic.alerted()
+    if not was_emailed:
+        await practice.read_report()
+    assert await practice.read_emails(1) == ({0: 1} if was_emailed else {})
+    assert await practice.fill(p.MORPHINE_ER_60, 60, 30, 28) == {}
+    emails = await practice.fill(p.MORPHINE_ER_60, 60, 30, 0, reported_on=29, status="void", **wrong)
+    assert emails == ({} if was_emailed else {0: 1})
+
+
 async def test_a_late_record_and_a_void_that_move_the_first_day_send_nothing_again(practice):
     await practice.register(0)
     earlier = {"prescription_number": "earlier"}

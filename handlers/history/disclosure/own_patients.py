@@ -49,7 +49,7 @@ async def find_own_namesakes(
 
 def find_alerted_namesake(search: Search, alert: Alert) -> set[str]:
     """Return which of the namesakes under an alert's ID it concerns, or nothing if there are none or that is unknown."""
-    person = find_alerted_person(list_namesakes(search, alert.patient_id), alert.raised_on, alert.prescription)
+    person = find_alerted_person(list_namesakes(search, alert.patient_id), alert.fill)
     return {person.patient_id} if person else set()
 
 

@@ -377,8 +377,9 @@ async def test_a_viewed_false_alert_does_not_hide_a_real_one_that_begins_after_i
     """Sixty MME/day look like more, because of a wrong days' supply. Two weeks later, a second fill adds 45."""
     office.now = NOW - timedelta(days=20)
     await report(office, -20, {}, quantity="120", days_supply=first_days_supply)
-    await search(office, {})
     await change(office.store, "UPDATE clinical_alerts SET is_unsent = 0")
+    office.now += timedelta(days=1)  # The email leaves out an alert that was viewed before it.
+    await search(office, {})
     office.now = NOW
     await report(office, -6, {}, quantity="90", prescriber={"dea": "AB1234563", "last_name": "B", "first_name": "BO"})
     await report(office, -20, {}, "revise", quantity="120")
