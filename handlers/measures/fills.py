@@ -122,7 +122,7 @@ def parse_supplies(
                 flags=stored.marks,
                 reported_at=stored.reported_at,
                 revision=stored.revision,
-                began_as_new=bool(stored.began_as_new),
+                began_as_new=stored.began_as_new,
             )
             supplies.append(supply.owned_by(stored.owner))
     repeats = _find_repeats_of_one_day(supplies)

@@ -38,18 +38,13 @@ class RecordVersion(NamedTuple):
         reported_at: The time of the transaction (rule 49).
         is_revision: Whether it was sent as a revision, and not as a new record.
         is_first: Whether its key had no earlier version. This orders the records of one transaction.
-        began_as_new: Whether its fill was reported in its own right, and not to correct the number of another fill.
+        is_unmatched: Whether its fill began as a revision, which may have corrected the number of another fill.
     """
 
     reported_at: str = ""
     is_revision: bool = False
     is_first: bool = True
-    began_as_new: bool = False
-
-    @property
-    def is_unmatched(self) -> bool:
-        """Whether it is a revision that may have corrected the number of another fill."""
-        return self.is_revision and not self.began_as_new
+    is_unmatched: bool = False
 
     @property
     def order(self) -> tuple[str, bool, bool]:

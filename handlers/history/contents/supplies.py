@@ -302,7 +302,7 @@ def _build_fills(
             flags=row["marks"] if record.dispenser in programs else row["marks"].replace(TREATMENT_MARK, ""),
             reported_at=row["said_at"],
             revision=row["revision"],
-            began_as_new=bool(row["began_as_new"]),
+            began_as_new=row["began_as_new"],
         ).owned_by(owners[record.key])
         for record, row, submitted_fields in parsed
     ]

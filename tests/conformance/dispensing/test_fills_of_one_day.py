@@ -19,6 +19,7 @@ WORDS = {
     "revised": {"status": "01"},
     "voided": {"status": "02"},
     "lowered": {"status": "01", "DSP09": "36"},
+    "smaller": {"DSP09": "36"},
     "renamed": {"status": "01", "PAT08": "MAX"},
     "padded": {"number": "007"},
     "padded-lowered": {"number": "007", "status": "01", "DSP09": "36"},
@@ -54,8 +55,9 @@ async def deliver(month, files, order, prefix="T"):
         await run_until_idle(TreatmentsProjection(month.store, month.programme, lambda: month.now, "one"))
 
 
-async def read_dose(month):
+async def read_dose(month, *, caution=None):
     answer = await SearchOffice(month.store, month.programme, month.now).ask("ADA", "Robin", "Example", "1980-01-01")
+    assert caution is None or caution in {found.code for found in answer.report.cautions}
     dose = answer.report.summary.active_mme
     assert bool(await rows(month.store, "SELECT 1 FROM clinical_alerts")) == (dose >= 90)
     return dose
@@ -69,12 +71,12 @@ async def read_dose(month):
         ("1 new, 2 rejected, 2 lowered", FULL + LOWERED),
         ("1 new, 2 undated, 2 revised", 2 * FULL),
         ("1 new, 2 unnumbered, 2 revised", 2 * FULL),
-        ("1 revised, 2 new", 2 * FULL),
+        ("1 new, 1 revised, 2 new", 2 * FULL),
         ("1 new, 2 new, 2 lowered, 2 voided", FULL + LOWERED),
         ("1 new, 2 new, 1 lowered, 1 voided", FULL + LOWERED),
         ("1 new, 2 new, 2 padded-lowered", FULL + LOWERED),
-        ("1 new, 2 revised, 2 voided, 2 new", 2 * FULL),
-        ("1 new, 2 revised, 2 voided, 2 new, 2 revised", 2 * FULL),
+        ("1 new, 2 new, 2 revised, 2 voided, 2 smaller", FULL + LOWERED),
+        ("1 new, 2 voided, 2 new", 2 * FULL),
         ("1 new, 2 rejected-revision, 2 revised", FULL),
         ("1 new, 2 revised, 2 rejected", FULL),
         ("1 rejected, 1 revised, 2 revised", FULL),
@@ -89,11 +91,36 @@ async def test_only_a_revision_without_a_new_record_corrects_an_earlier_fill(mon
     assert await read_dose(month) == dose
 
 
+@pytest.mark.parametrize("direction", [1, -1], ids=["in order", "reversed"])
+@pytest.mark.parametrize(
+    "history",
+    [
+        "2 revised, 1 new",  # The first record of fill 1 was lost, or was in a failed file.
+        "1 padded, 2 revised, 1 new",
+        "1 new, 2 revised, 2 voided, 2 new",
+        "1 new, 2 revised, 2 voided, 2 smaller",
+        "1 new, 2 revised, 2 voided, 2 new, 2 revised",
+    ],
+)
+async def test_a_corrected_number_counts_once_although_either_record_is_sent_as_new_later(month, history, direction):
+    files = [[record] for record in build_records(history)]
+    await deliver(month, files, range(len(files))[::direction])
+    assert await read_dose(month, caution="possible_duplicate") == FULL
+
+
+async def test_a_corrected_number_counts_once_although_its_original_was_sent_under_the_npi(month):
+    original, revised = build_records("1 new, 2 revised")
+    month.go_to(3)
+    await hand_in(month, file("NPI", original, created_at=month.now - timedelta(hours=21), PHA03=""))
+    await deliver(month, [[revised], [original]], [0, 1])
+    assert await read_dose(month, caution="possible_duplicate") == FULL
+
+
 @pytest.mark.parametrize(
     ("history", "order", "before", "after"),
     [
         ("1 new, 2 rejected, 2 revised", [0, 2, 1], FULL, 2 * FULL),
-        ("1 rejected, 2 revised, 3 new", [1, 2, 0], 2 * FULL, FULL),
+        ("1 rejected, 2 unnumbered, 2 revised, 3 new", [1, 2, 3, 0], FULL, 2 * FULL),
     ],
 )
 async def test_the_alert_follows_a_rejected_record_that_arrives_last(month, history, order, before, after):
@@ -120,6 +147,8 @@ async def test_the_alert_follows_a_rejected_record_that_has_the_time_of_its_revi
         (["1 new, 1 lowered, 1 lowered, 1 voided, 1 new"], FULL),
         (["1 new, 2 rejected, 2 revised"], 2 * FULL),
         (["1 new, 2 revised, 2 rejected"], FULL),
+        (["1 new", "2 revised, 2 voided, 2 new"], FULL),
+        (["1 new, 2 new, 2 lowered, 2 lowered"], FULL + LOWERED),
         (["1 new, 2 unnumbered", "2 revised"], 2 * FULL),
         (["1 unnumbered, 1 new, 2 revised"], FULL),
     ],
