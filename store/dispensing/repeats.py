@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from typing import NamedTuple
 
 from store.contract import Transaction
+from store.dispensing.order import MessageStamp
 from store.fields import build_from_row, read_one
 from store.fill_rows import PATIENT_COLUMN_NAMES, FillPatient, RecordKey, read_fill_key
 
@@ -120,9 +121,15 @@ async def load_changed_records(
     return {read_fill_key(row): row["said_at"] for row in rows}
 
 
-async def insert_rejected_new(tx: Transaction, keys: Collection[tuple[str, ...]], reported_at: str) -> None:
+async def insert_rejected_new(tx: Transaction, keys: Collection[tuple[str, ...]], message: MessageStamp) -> None:
     """Store that the fills with these ``correction_key`` values were reported as new, although their records were rejected."""
-    await tx.insert_all("repeats.insert_rejected_new", [(*key, reported_at) for key in sorted(keys)])
+    await tx.insert_all("repeats.insert_rejected_new", [(*key, *message) for key in sorted(keys)])
+
+
+async def delete_rejected_new(tx: Transaction, seq: int, except_dispensers: Collection[str]) -> set[tuple[str, str]]:
+    """Delete what ``insert_rejected_new`` has stored for a message. Return the dispensers and prescription numbers."""
+    rows = await tx.rows("repeats.delete_rejected_new", seq=seq, but_of=json.dumps(sorted(except_dispensers)))
+    return {(row["dispenser"], row["prescription_number"]) for row in rows}
 
 
 async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:

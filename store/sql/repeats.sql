@@ -62,5 +62,8 @@ SELECT repeat_warnings FROM submissions WHERE seq = :seq
 UPDATE submissions SET repeat_warnings = :warnings WHERE seq = :seq
 
 -- name: insert_rejected_new
-INSERT INTO rejected_new_records (dispenser, prescription_number, filled_on, fill_number, partial_fill, said_at)
-VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :said_at) ON CONFLICT DO NOTHING
+INSERT INTO rejected_new_records (dispenser, prescription_number, filled_on, fill_number, partial_fill, said_at, seq)
+VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :said_at, :seq) ON CONFLICT DO NOTHING
+
+-- name: delete_rejected_new
+DELETE FROM rejected_new_records WHERE seq = :seq AND NOT dispenser {in texts :but_of} RETURNING dispenser, prescription_number

@@ -52,8 +52,9 @@ async def open_errors(
     on_record = dict.fromkeys(chain.from_iterable(matching.values()))
     accepted = list(accepted)
     own_errors = [error for error in errors if error.sent_under not in foreign_numbers]
-    await _remember_new(context.tx, own_errors, accepted, stored, created_at)
-    words = await load_words(context.tx, errors, accepted, on_record, histories, MessageStamp(created_at, context.seq))
+    message = MessageStamp(created_at, context.seq)
+    await _remember_new(context.tx, own_errors, accepted, stored, message)
+    words = await load_words(context.tx, errors, accepted, on_record, histories, message)
     sent_quantities = defaultdict(list)
     for error in errors:
         if error.prescription_number:
@@ -89,17 +90,29 @@ async def _remember_new(
     errors: Iterable[OpenError],
     accepted: Sequence[SentRecord],
     stored: Mapping[str, Sequence[StoredRecord]],
-    created_at: str,
+    message: MessageStamp,
 ) -> None:
     """Let a revision that follows a rejected new record count as a fill of its own (rule 93)."""
     revised = {correction_key(sent.content): sent.line for sent in reversed(accepted) if sent.status == "revise"}
     new = (error for error in errors if error.awaited.status == "new")
     keys = {error.key for error in new if error.line <= revised.get(error.key, error.line)}
-    await repeats.insert_rejected_new(tx, keys, created_at)
+    await repeats.insert_rejected_new(tx, keys, message)
     # Alerts have already counted the prescription's records that arrived first, and their number may change now.
     numbers = {number for _, number, *_ in keys}
-    newer = {record.identity for number in numbers for record in stored[number] if record.reported_at >= created_at}
-    contents = (version.content for version in chain(*(await stored_fills.load_fills(tx, newer)).values()))
+    await _recount(tx, (record for number in numbers for record in stored[number] if record.reported_at >= message.at))
+
+
+async def withdraw_errors(context: AnyContext, seq: int, barred: Collection[str] = ()) -> None:
+    """Close a voided message's errors and forget its rejected records, except those of the ``barred`` dispensers (rule 49)."""
+    tx = context.tx
+    await submissions.close_message_errors(tx, seq, except_dispensers=barred, now=context.now)
+    if prescriptions := await repeats.delete_rejected_new(tx, seq, barred):
+        await _recount(tx, await submissions.load_stored_records(tx, prescriptions))
+
+
+async def _recount(tx: Transaction, records: Iterable[StoredRecord]) -> None:
+    fills = await stored_fills.load_fills(tx, {record.identity for record in records})
+    contents = (version.content for version in chain(*fills.values()))
     await treatments.mark_for_recount(tx, {patient_key(Person(*_get_patient(content))) for content in contents})
 
 

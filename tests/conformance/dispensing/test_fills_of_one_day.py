@@ -5,6 +5,7 @@ from datetime import timedelta
 
 import pytest
 
+from tests.helpers.asap_writer import write_void
 from tests.helpers.databases import rows
 from tests.helpers.histories import OFFICE, SearchOffice, TreatmentsProjection
 from tests.helpers.idle import run_until_idle
@@ -129,6 +130,16 @@ async def test_the_alert_follows_a_rejected_record_that_arrives_last(month, hist
     assert await read_dose(month) == before
     await deliver(month, files, order[-1:])
     assert await read_dose(month) == after
+
+
+@pytest.mark.parametrize("delivered_before", [0, 2, 3], ids=["void first", "in order", "void last"])
+async def test_a_rejected_record_of_a_voided_file_is_no_fill_of_its_own(month, delivered_before):
+    files = [[record] for record in build_records("1 new, 2 rejected, 2 revised")]
+    await deliver(month, files, range(delivered_before))
+    await hand_in(month, write_void("4.2B", "T1", month.now - timedelta(hours=18, minutes=30)))
+    await deliver(month, files, range(delivered_before, 3))
+    await run_until_idle(TreatmentsProjection(month.store, month.programme, lambda: month.now, "one"))
+    assert await read_dose(month, caution="possible_duplicate") == FULL
 
 
 async def test_the_alert_follows_a_rejected_record_that_has_the_time_of_its_revision(month):
