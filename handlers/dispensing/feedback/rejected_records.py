@@ -3,8 +3,6 @@
 from collections import defaultdict
 from collections.abc import Collection, Container, Iterable, Mapping, Sequence
 from itertools import chain
-from operator import attrgetter
-from typing import Final
 
 from handlers.context import AnyContext
 from handlers.dispensing.checks.comparison import SentRecord
@@ -20,10 +18,7 @@ from store.dispensing.error_subjects import AwaitedFill
 from store.dispensing.order import MessageStamp
 from store.dispensing.stored_fills import Histories
 from store.dispensing.submissions import OpenError, StoredRecord, correction_key
-from store.fill_rows import PATIENT_COLUMN_NAMES
 from store.reviews import treatments
-
-_get_patient: Final = attrgetter(*PATIENT_COLUMN_NAMES)
 
 
 async def open_errors(
@@ -112,8 +107,7 @@ async def withdraw_errors(context: AnyContext, seq: int, barred: Collection[str]
 
 async def _recount(tx: Transaction, records: Iterable[StoredRecord]) -> None:
     fills = await stored_fills.load_fills(tx, {record.identity for record in records})
-    contents = (version.content for version in chain(*fills.values()))
-    await treatments.mark_for_recount(tx, {patient_key(Person(*_get_patient(content))) for content in contents})
+    await treatments.mark_for_recount(tx, {patient_key(Person(*version.patient)) for version in chain(*fills.values())})
 
 
 async def _load_stored(
