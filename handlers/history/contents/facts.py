@@ -21,7 +21,9 @@ from messages.asap.fields import ANIMAL
 from messages.history_report import Fact, Fill
 from messages.values.date_display import format_date
 from messages.values.sentences import join_with_and
+from store.contract import Row
 from store.history import fills as stored_fills
+from store.reviews.treatments import load_patient_records, to_month_number
 
 _CAREFUL_MME: Final = 50
 """The daily dose from which the CDC advises particular care."""
@@ -85,12 +87,15 @@ async def about_animals(unprojected: UnprojectedRecords, owner: Collection[Perso
     animal_keys = {patient_key(variant._replace(gender=sex, species=ANIMAL)) for variant in owner for sex in _SEX_CODES}
     # The newest records are not yet indexed by patient key, and can be found only by birth date.
     await unprojected.read(variant.born_on for variant in owner)
-    projected_rows = await stored_fills.load_by_patient_keys(
-        unprojected.tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX
-    )
-    unprojected_rows = (row for row in unprojected.rows if row["species"] == ANIMAL)
     first_day = span.first_on.isoformat()
     last_day = span.last_on.isoformat()
+    projected_rows: Sequence[Row] = ()
+    # Few patients have any, and the index is cheaper to read than the records. But it may still have a voided one.
+    if await load_patient_records(unprojected.tx, dict.fromkeys(animal_keys, to_month_number(first_day))):
+        projected_rows = await stored_fills.load_by_patient_keys(
+            unprojected.tx, animal_keys, from_on=span.first_on, to_on=span.last_on, limit=_ANIMAL_FILLS_MAX
+        )
+    unprojected_rows = (row for row in unprojected.rows if row["species"] == ANIMAL)
     fill_keys = {
         record.key
         for record in map(read_patient_record, (*projected_rows, *unprojected_rows))
