@@ -9,7 +9,6 @@ from collections.abc import Collection, Iterable
 from handlers.patients.keys import extract_keys
 from handlers.patients.persons import LoadedPatient, load_patients
 from store.contract import Transaction
-from store.patients import alerts
 from store.patients.alert_notices import format_fill
 
 
@@ -18,8 +17,7 @@ def find_alerted_person(people: Iterable[LoadedPatient], fill: str) -> LoadedPat
     return next((person for person in people if any(format_fill(entry.row) == fill for entry in person.entries)), None)
 
 
-async def reassign_alerts(tx: Transaction, patient_ids: Collection[str]) -> None:
-    """Move the alerts under these IDs to their patients' current IDs, after a decision has changed who is who."""
+async def load_fill_owners(tx: Transaction, patient_ids: Collection[str]) -> dict[str, str]:
+    """Return the current patient ID of each fill under the keys of these IDs."""
     people = await load_patients(tx, extract_keys(patient_ids))
-    owners = {format_fill(entry.row): person.decided_id for person in people for entry in person.entries}
-    await alerts.move_alerts(tx, patient_ids, owners)
+    return {format_fill(entry.row): person.decided_id for person in people for entry in person.entries}

@@ -10,7 +10,7 @@ from pydantic import JsonValue
 
 from handlers.context import HandlerContext
 from handlers.outcomes import DONE, Done, Refuse
-from handlers.patients.alerted_persons import reassign_alerts
+from handlers.patients.alerted_persons import load_fill_owners
 from handlers.patients.keys import split_patient_id
 from handlers.patients.lookup import load_patient_lookup
 from handlers.patients.match_evidence import reopen_supported_matches
@@ -232,8 +232,9 @@ async def _reassess_key(context: HandlerContext[Any], key: str, mix_up_state: St
 
     The open proposals about the key end, and its possible mix-up, if it has one, gets ``mix_up_state``.
     """
-    await reassign_alerts(context.tx, {key, *await patients.load_split_patient_ids(context.tx, key)})
     await treatments.mark_for_recount(context.tx, [key])
+    former_ids = {key, *await patients.load_split_patient_ids(context.tx, key)}
+    await alerts.move_alerts(context.tx, former_ids, await load_fill_owners(context.tx, [key]))
     await proposals.end_key_proposals(context.tx, key, mix_up_state, _build_decision(context))
     await identities.compare_again(context.tx, key)
     # The comparison has no new evidence for the matches that the opposite decision ended, so it would not open them.

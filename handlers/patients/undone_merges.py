@@ -10,7 +10,7 @@ from dataclasses import replace
 from datetime import datetime
 from itertools import product
 
-from handlers.patients.alerted_persons import reassign_alerts
+from handlers.patients.alerted_persons import load_fill_owners
 from handlers.patients.duplicates import describe_evidence
 from handlers.patients.keys import extract_keys
 from handlers.patients.match_evidence import is_supported, update_outdated_matches
@@ -20,19 +20,22 @@ from handlers.patients.persons import load_patients
 from store.contract import Transaction
 from store.patients import alerts, patients, proposals
 from store.patients.patients import SYSTEM, Decision
-from store.reviews import treatments
+from store.reviews import projection_progress, treatments
 
 
 async def divide_patient(tx: Transaction, affected_ids: Set[str], decision: Decision) -> set[str]:
     """Finish an undo, and return the patients who are separate now. ``affected_ids`` is the result of ``undo_merges``."""
     patient_ids = set((await patients.find_patient_ids(tx, affected_ids)).values())
-    history = await patients.load_decisions(tx, sorted(affected_ids))
-    merged_at = min((past.decided_at for past in history if past.undone_seq == decision.seq), default=decision.now)
-    await _reassign_mix_ups(tx, patient_ids, replace(decision, by=SYSTEM))
-    await _reassign_matches(tx, patient_ids, merged_at, decision.now)
-    await reassign_alerts(tx, patient_ids)
-    await alerts.restore_alerts(tx, patient_ids)
-    await treatments.mark_for_recount(tx, affected_ids)
+    await treatments.mark_for_recount(tx, affected_ids)  # The projection locks the marks before the alerts too.
+    owners = await load_fill_owners(tx, patient_ids)
+    await alerts.move_alerts(tx, patient_ids, owners)
+    await alerts.restore_alerts(tx, patient_ids, owners)
+    # Patients seem to have no records until a rebuild has read them. It then repeats the search for duplicates.
+    if (await projection_progress.progress(tx)).rebuild_to is None:
+        await _reassign_mix_ups(tx, patient_ids, replace(decision, by=SYSTEM))
+        history = await patients.load_decisions(tx, sorted(affected_ids))
+        merged_at = min((past.decided_at for past in history if past.undone_seq == decision.seq), default=decision.now)
+        await _reassign_matches(tx, patient_ids, merged_at, decision.now)
     return patient_ids
 
 

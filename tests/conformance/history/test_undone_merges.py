@@ -3,6 +3,7 @@
 import pytest
 
 from messages.patient import PatientMerged, PatientMergeUndone, PatientSplit
+from store.reviews import projection_progress
 from tests.conformance.reviews.duties import ANN, BETH, DAY, Story, on
 from tests.helpers.databases import change, rows
 from tests.helpers.merges import DECISION
@@ -112,3 +113,24 @@ async def test_an_alert_that_had_ended_before_the_merge_is_news(story):
     await add_opioid(story, 0, {})
     await send(story, undos["undo"])
     assert await rows(story.store, ALERTS) == [(robin, False)]
+
+
+async def test_an_alert_that_ended_during_the_merge_does_not_hide_the_other_patients(story):
+    robin, kim = await add_patient(story, 0, {}), await add_patient(story, 0, KIM)
+    undos = await merge(story, kim, robin)
+    opioid = await add_opioid(story, 0, {})
+    await story.review(2)
+    await story.void(opioid)
+    await add_opioid(story, 0, KIM)
+    await send(story, undos["undo"])
+    assert await rows(story.store, ALERTS) == [(kim, False)]
+
+
+async def test_an_undo_during_a_rebuild_keeps_the_mix_up(story):
+    robin, kim = await add_patient(story, 0, ANN), await add_patient(story, 0, KIM)
+    await story.fill(0, BETH)
+    undos = await merge(story, robin, kim)
+    await story.store.write(projection_progress.start_rebuild)
+    await change(story.store, "DELETE FROM patient_records")  # This is the rebuild's first step.
+    await send(story, undos["undo"])
+    assert await list_pending(story) == [{robin}]
