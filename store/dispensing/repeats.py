@@ -127,7 +127,7 @@ async def insert_rejected_new(tx: Transaction, keys: Collection[tuple[str, ...]]
 
 
 async def delete_rejected_new(tx: Transaction, seq: int, except_dispensers: Collection[str]) -> set[tuple[str, str]]:
-    """Delete what ``insert_rejected_new`` has stored for a message. Return the dispensers and prescription numbers."""
+    """Delete what ``insert_rejected_new`` has stored for a transaction. Return the dispensers and prescription numbers."""
     rows = await tx.rows("repeats.delete_rejected_new", seq=seq, but_of=json.dumps(sorted(except_dispensers)))
     return {(row["dispenser"], row["prescription_number"]) for row in rows}
 

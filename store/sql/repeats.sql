@@ -66,4 +66,9 @@ INSERT INTO rejected_new_records (dispenser, prescription_number, filled_on, fil
 VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :partial_fill, :said_at, :seq) ON CONFLICT DO NOTHING
 
 -- name: delete_rejected_new
-DELETE FROM rejected_new_records WHERE seq = :seq AND NOT dispenser {in texts :but_of} RETURNING dispenser, prescription_number
+-- A transaction whose records were all rejected may have been sent several times.
+DELETE FROM rejected_new_records WHERE NOT dispenser {in texts :but_of} AND seq IN (
+    SELECT attempt.seq FROM submissions AS s JOIN submissions AS attempt
+        ON attempt.sender = s.sender AND attempt.transaction_control = s.transaction_control AND attempt.contact = s.contact
+    WHERE s.seq = :seq)
+RETURNING dispenser, prescription_number

@@ -78,6 +78,8 @@ async def read_dose(month, *, caution=None):
         ("1 new, 2 new, 2 padded-lowered", FULL + LOWERED),
         ("1 new, 2 new, 2 revised, 2 voided, 2 smaller", FULL + LOWERED),
         ("1 new, 2 voided, 2 new", 2 * FULL),
+        ("1 new, 2 new, 2 voided, 2 new, 2 revised", 2 * FULL),
+        ("1 new, 2 new, 2 voided, 2 revised", FULL),
         ("1 new, 2 rejected-revision, 2 revised", FULL),
         ("1 new, 2 revised, 2 rejected", FULL),
         ("1 rejected, 1 revised, 2 revised", FULL),
@@ -139,6 +141,15 @@ async def test_a_rejected_record_of_a_voided_file_is_no_fill_of_its_own(month, d
     await hand_in(month, write_void("4.2B", "T1", month.now - timedelta(hours=18, minutes=30)))
     await deliver(month, files, range(delivered_before, 3))
     await run_until_idle(TreatmentsProjection(month.store, month.programme, lambda: month.now, "one"))
+    assert await read_dose(month, caution="possible_duplicate") == FULL
+
+
+@pytest.mark.parametrize("word", ["new", "rejected"])
+async def test_a_record_whose_file_was_sent_twice_and_voided_is_no_fill_of_its_own(month, word):
+    files = [[record] for record in build_records(f"1 new, 2 {word}, 2 revised")]
+    await deliver(month, files, [0, 1, 1])
+    await hand_in(month, write_void("4.2B", "T1", month.now - timedelta(hours=18, minutes=30)))
+    await deliver(month, files, [2])
     assert await read_dose(month, caution="possible_duplicate") == FULL
 
 
