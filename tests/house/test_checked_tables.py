@@ -9,7 +9,7 @@ UNCHECKED = {
     "rows are deleted when their work is done or they are old": "alarms attempt_log attempts backlog backlog_bodies "
     "dead_letters deferred entry_links flow inbox journal_changes journal_notes journal_record_ids login_failures "
     "password_resets paused processes publishers roster_reminders sealings second_factors sessions sign_ins sweeps_begun "
-    "error_subjects postponements queue_peaks dispenser_recounts changed_drugs",
+    "error_subjects postponements queue_peaks dispenser_recounts changed_drugs rejected_new_records",
     "rows are replaced when they are computed or set again": "clinical_alerts dispenser_numbers dispenser_submitters "
     "further_contacts missed_reviews patient_aliases patient_records projection_late reporting_gaps stale_patients "
     "treatments unread_persons ended_alerts patient_corrections",

@@ -17,7 +17,7 @@ MAY_GO = frozenset(
         "alarms", "attempts", "dead_letters", "deferred", "flow", "inbox", "login_failures", "outbox", "password_resets",
         "journal_changes", "journal_notes", "paused", "processes", "sealings", "sign_ins", "sessions", "entry_links",
         "second_factors", "publishers", "attempt_log", "backlog", "backlog_bodies", "sweeps_begun",
-        "journal_record_ids", "queue_peaks", "roster_reminders", "postponements", "error_subjects",
+        "journal_record_ids", "queue_peaks", "roster_reminders", "postponements", "error_subjects", "rejected_new_records",
     }
 )  # fmt: skip
 """Tables of the message system. Old rows may be deleted."""

@@ -232,7 +232,7 @@ async def test_an_administrator_who_merged_a_third_patient_is_asked(office, depe
     assert not any(task.is_mix for task in await load_matches(office, "open"))
 
 
-async def test_an_undo_does_not_make_known_alerts_new(office):
+async def test_after_an_undo_only_the_alert_about_the_other_person_is_new(office):
     await report(office, "1", quantity="240", **LICENSE)  # 120 MME/day
     await report(office, "2", quantity="240", **STRANGER, **LICENSE)
     assert await settle(office, alert_daily_mme=90) == 1
@@ -240,7 +240,8 @@ async def test_an_undo_does_not_make_known_alerts_new(office):
     office.now += timedelta(days=3)
     await report(office, "2", "revise", quantity="240", **STRANGER, **OWN_LICENSE)
     assert await settle(office, alert_daily_mme=90) == 0
-    assert await rows(office.store, "SELECT noticed_on, is_unsent FROM clinical_alerts") == [("2026-06-15", 0)] * 2
+    query = "SELECT noticed_on, is_unsent FROM clinical_alerts ORDER BY noticed_on"
+    assert await rows(office.store, query) == [("2026-06-15", 0), ("2026-06-18", 1)]
 
 
 async def load_doubts(office):
