@@ -159,6 +159,19 @@ async def test_a_merged_misspelling_does_not_let_a_namesake_undo_a_search(story,
     assert await story.list_missed() == ([] if has_searched else [10])
 
 
+@on_sqlite
+@pytest.mark.parametrize("has_chosen", [True, False])
+async def test_a_chosen_spelling_excuses_a_first_fill_under_the_typed_one(story, has_chosen):
+    await story.fill(0, MALE | ELSEWHERE, prescriber=COLLEAGUE)
+    await story.fill(0, {"last_name": "EXAMPLE-REED"}, prescriber=COLLEAGUE)
+    story.now = START + 10 * DAY
+    answer = await story.ask("SAM", *ROBIN, zip="06103")
+    if has_chosen:
+        await story.choose("SAM", answer, next(person.no for person in answer.persons if person.gender == "F"))
+    await story.fill(10)
+    assert await story.list_missed() == ([] if has_chosen else [10])
+
+
 async def count_reviews(story):
     """Return how many reviews the prescriber needed in the second quarter, and how many were made."""
     figures = await measure(story.store.read, Quarter(2026, 2), story.programme.policy, story.now + timedelta(days=90))
