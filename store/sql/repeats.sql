@@ -67,7 +67,9 @@ VALUES (:dispenser, :prescription_number, :filled_on, :fill_number, :partial_fil
 
 -- name: delete_rejected_new
 -- A transaction whose records were all rejected may have been sent several times.
-DELETE FROM rejected_new_records WHERE NOT dispenser {in texts :but_of} AND seq IN (
+-- Its control number may also have been used for other prescriptions.
+DELETE FROM rejected_new_records WHERE NOT dispenser {in texts :but_of}
+AND prescription_number IN (SELECT prescription_number FROM rejected_new_records WHERE seq = :seq) AND seq IN (
     SELECT attempt.seq FROM submissions AS s JOIN submissions AS attempt
         ON attempt.sender = s.sender AND attempt.transaction_control = s.transaction_control AND attempt.contact = s.contact
     WHERE s.seq = :seq)

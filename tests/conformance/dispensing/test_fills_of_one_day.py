@@ -80,6 +80,8 @@ async def read_dose(month, *, caution=None):
         ("1 new, 2 voided, 2 new", 2 * FULL),
         ("1 new, 2 new, 2 voided, 2 new, 2 revised", 2 * FULL),
         ("1 new, 2 new, 2 voided, 2 revised", FULL),
+        ("1 new, 2 new, 2 new, 2 voided, 2 revised", FULL),
+        ("1 new, 2 rejected, 2 voided, 2 revised", FULL),
         ("1 new, 2 rejected-revision, 2 revised", FULL),
         ("1 new, 2 revised, 2 rejected", FULL),
         ("1 rejected, 1 revised, 2 revised", FULL),
