@@ -2,6 +2,8 @@
 
 import pytest
 
+from messages.answer_sealing import make_key, open_sealed, public_part
+from messages.list import ListPage, ListRequested
 from messages.patient import PatientMerged, PatientMergeUndone, PatientSplit
 from store.reviews import projection_progress
 from tests.conformance.reviews.duties import ANN, BETH, DAY, Story, on
@@ -134,3 +136,14 @@ async def test_an_undo_during_a_rebuild_keeps_the_mix_up(story):
     await change(story.store, "DELETE FROM patient_records")  # This is the rebuild's first step.
     await send(story, undos["undo"])
     assert await list_pending(story) == [{robin}]
+
+
+async def test_a_namesakes_alert_keeps_her_name_in_a_merge(story):
+    robin = await add_patient(story, 0, ANN)
+    await story.fill(0, BETH)
+    await add_opioid(story, 0, BETH)
+    await merge(story, await add_patient(story, 1, KIM), robin)
+    key = make_key()
+    outcome = await story.send(ListRequested(list="alerts", reader="SAM", answer_key=public_part(key)))
+    page = ListPage.model_validate_json(open_sealed(outcome.result["sealed"], key))
+    assert [alert.patient.first_name for alert in page.items] == ["ROBIN"]
