@@ -7,6 +7,8 @@ from tests.promises.diary import DAY, Diary, Form, Key, Record
 from tests.promises.world import World
 
 _UNKNOWN_NDC = "99902000101"
+INVALID_FIELDS = frozenset({"PAT08", "PAT12"})
+"""An invalid record lacks the patient's first name and street."""
 
 
 def write_record(world: World, no: int, form: Form, filled_on: date) -> Record:
@@ -52,7 +54,7 @@ def _write_patient(form: Form) -> dict[str, str]:
     if form.has_id_and_phone:
         values |= {"PAT01": "CT", "PAT02": "06", "PAT03": patient.id_number, "PAT17": patient.phone}
     if form.is_invalid:
-        values |= {"PAT08": "", "PAT12": ""}
+        values |= dict.fromkeys(INVALID_FIELDS, "")
     return values
 
 

@@ -10,7 +10,7 @@ from tests.correction.site import GATEWAY
 from tests.helpers.asap_writer import Dispensing, write_transaction, write_void
 from tests.promises.cast import PATIENTS, PHARMACIST, STRANGER, dea_of
 from tests.promises.diary import DAY, File, Form, Record, Rejection, Search
-from tests.promises.steps._records import write_pharmacy, write_record
+from tests.promises.steps._records import INVALID_FIELDS, write_pharmacy, write_record
 from tests.promises.world import OTHER_PHARMACY, World
 
 NEW, REVISE, VOID = "00", "01", "02"
@@ -59,7 +59,7 @@ async def correct(
         world.diary.records[no] = replace(new, state="active", earlier_versions=old.versions, rejections=rejections)
     else:
         state = "voided" if counts["voided"] else old.state
-        rejection = Rejection(new.key, frozenset(name for name in changed_fields if new.values[name]), is_revision)
+        rejection = Rejection(new.key, changed_fields - INVALID_FIELDS, is_revision)
         world.diary.records[no] = replace(old, state=state, rejections=(*old.rejections, rejection))
 
 
