@@ -106,7 +106,7 @@ class Release:
 
     async def lose_turn(self):
         """Lease the first message of the backlog, as a worker that then dies."""
-        lease = {"now": self.now, "leased_until": self.now + timedelta(seconds=20), "day_of": datetime.date}
+        lease = {"now": self.now, "leased_until": self.now + timedelta(seconds=20), "to_local_date": datetime.date}
         assert await self.store.write(lambda tx: backlog.lease(tx, "pmp.dispensation", "gateway", limit=1, **lease))
 
     async def report(self, question):
