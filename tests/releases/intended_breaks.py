@@ -1,4 +1,4 @@
-"""List what the last release documented and today's code no longer offers, or now requires.
+"""List what a release documented and today's code no longer offers, or now requires.
 
 Each entry needs an upgrade step in the changelog. It is the beginning of a line that a test reports, up to the end of a word,
 so ``command pmp pause`` covers the command with all its flags. Names that databases store cannot be listed.
