@@ -16,6 +16,7 @@ import structlog
 
 from bench.backlog import backlog
 from bench.catch_up import recomputation, wait_during_catch_up
+from bench.checkouts import find_python
 from bench.corrections import corrections
 from bench.entrance import entrance
 from bench.figures import Row, Size, print_rows
@@ -71,10 +72,10 @@ FIGURES: Mapping[str, Figure] = {
 QUICK = Size(
     rounds=1, record_rounds=1, records=2_000, files=24, seconds=4, big_file_records=5_000, growth_rows=100_000,
     entrance_seconds=5, switching_fills=20_000, quarter_fills=100_000, past_searches=5_000,
-    memory_units=5, round_trips=1_000, day_fills=200,
+    memory_units=5, round_trip_seconds=1, day_fills=200,
 )  # fmt: skip
 SHORT = Size(
-    rounds=2, record_rounds=3, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
+    rounds=2, round_trip_seconds=5, files=64, big_file_records=10_000, backlog_files=2, growth_rows=500_000
 )  # fmt: skip
 
 
@@ -111,8 +112,8 @@ def main() -> None:
         "--journal", action="store_true", help="versions: only single messages, as installed, with the journal"
     )
     asked = parser.parse_args()
-    if asked.other and not (asked.other / "bench" / "histories.py").is_file():  # Python would import this version
-        parser.error("--other: the folder does not contain a version of this project.")
+    if asked.other:
+        find_python(asked.other)
     if asked.other and "PMP_AMQP_URL" in os.environ:
         parser.error("--other: each version needs a broker of its own. Unset PMP_AMQP_URL.")
     if asked.journal and asked.only != ["versions"]:

@@ -11,7 +11,6 @@ import os
 import re
 import statistics
 import subprocess
-import sys
 import tempfile
 import zipfile
 from collections import Counter
@@ -20,6 +19,7 @@ from datetime import timedelta
 from pathlib import Path
 from typing import Literal, NamedTuple
 
+from bench.checkouts import find_python
 from bench.stage import PMP
 from bench.state import person
 from handlers.drugs.derived_fields import complete_drug, is_identified
@@ -34,7 +34,6 @@ from workers.settings import load_settings
 
 Row = Mapping[str, str]
 Verdict = Literal["right", "marked unknown", "without its number", "wrong without a warning"]
-_PMP = (sys.executable, *PMP)
 _UNITS = {"each": "01", "patch": "01", "mL": "02", "g": "03"}
 _HIDDEN = "NALOXONE HYDROCHLORIDE"
 """Prescribers do not see it (rule 88)."""
@@ -52,11 +51,17 @@ class Load(NamedTuple):
 def load(code: Path, store: Path, *arguments: Path | str) -> Load:
     """Let a version load files into a new store."""
     environment = os.environ | {"PMP_STORE": str(store), "PYTHONPATH": str(code), "PYTHONSAFEPATH": "1"}
-    subprocess.run([*_PMP, "migrate"], env=environment, cwd=store.parent, check=True, capture_output=True)
+    subprocess.run(
+        [find_python(code), *PMP, "migrate"], env=environment, cwd=store.parent, check=True, capture_output=True
+    )
     said = store.with_suffix(".txt")
     with said.open("wb") as output:
         process = subprocess.Popen(
-            [*_PMP, "drugs", "load", *arguments], env=environment, cwd=store.parent, stdout=output, stderr=output
+            [find_python(code), *PMP, "drugs", "load", *arguments],
+            env=environment,
+            cwd=store.parent,
+            stdout=output,
+            stderr=output,
         )
         _, process.returncode, used = os.wait4(process.pid, 0)
     if process.returncode:

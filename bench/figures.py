@@ -19,10 +19,10 @@ class Size:
     """The amount of work for each figure."""
 
     rounds: int = 3
-    record_rounds: int = 5
+    record_rounds: int = 7
     """Single records vary most from round to round."""
-    round_trips: int = 40_000
-    """The fastest program needs at least five seconds for these. Shorter rounds give unstable ratios."""
+    round_trip_seconds: int = 10
+    """About how long each program runs in a round. Under five seconds, the ratios are unstable."""
     records: int = 10_000
     files: int = 120
     file_records: int = 500

@@ -20,6 +20,7 @@ from pathlib import Path
 from statistics import median
 from unittest.mock import patch
 
+from bench.checkouts import find_python
 from bench.comparison import in_turn
 from bench.load import FILE_KIND, RECORD_KIND, file_bodies, record_bodies
 from bench.stage import Stage
@@ -106,7 +107,7 @@ async def _count_round_trips(url: str) -> float:
 
 def _run(checkout: Path, *arguments: str) -> str:
     variables = os.environ | {"PYTHONPATH": str(checkout)}
-    return subprocess.check_output([sys.executable, "-P", *arguments], cwd=checkout, env=variables, text=True)
+    return subprocess.check_output([find_python(checkout), "-P", *arguments], cwd=checkout, env=variables, text=True)
 
 
 @contextmanager

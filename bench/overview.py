@@ -14,6 +14,7 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 
+from bench.checkouts import find_python
 from frontends.console.app import console_app
 from frontends.console.sessions import RIGHTS
 from store.statements import statements
@@ -54,7 +55,7 @@ async def _measure(folder: Path) -> None:
 
 def _run_in(checkout: Path) -> list[float]:
     variables = os.environ | {"PYTHONPATH": str(checkout)}
-    output = subprocess.check_output([sys.executable, "-P", __file__], cwd=checkout, env=variables)
+    output = subprocess.check_output([find_python(checkout), "-P", __file__], cwd=checkout, env=variables)
     return [float(line) for line in output.split()]
 
 

@@ -6,13 +6,11 @@ bench/README.md describes the method.
 import asyncio
 import json
 import signal
-import subprocess
 import tempfile
 import time
 from collections import defaultdict
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterator, Sequence
 from contextlib import asynccontextmanager, contextmanager
-from dataclasses import replace
 from functools import partial
 from pathlib import Path
 from statistics import median
@@ -28,12 +26,12 @@ from bench.load import RECORD_KIND, RECORD_QUEUE, fill, record_bodies, reply_que
 from bench.stage import Process, Stage
 from messages.errors import Misconfigured
 
-_BASELINE_COMMIT: Final = "3da820ba"
-"""Release 0.16.0. Unless ``--other`` names a version, this version is compared with that one."""
-_DEADLINE_SECONDS: Final = 600  # The slowest program needs up to three minutes on a slow machine.
+_TRIAL_MESSAGES: Final = 1_000
+_DEADLINE_SECONDS: Final = 600
 _POLL_SECONDS: Final = 0.01  # This is less than 1% of the shortest round.
 _ALL_SENT: Final = "SELECT count(*) = 0 FROM outbox WHERE channel = 'answer' AND state <> 'sent'"
 _THIS_VERSION: Final = "pmp"
+_OTHER_VERSION: Final = "pmp, the other version"
 _WITHOUT_JOURNAL: Final = "pmp without the journal"
 
 _Fill = Callable[[str, Sequence[bytes]], Awaitable[None]]
@@ -50,45 +48,36 @@ class _Round(NamedTuple):
 
 async def round_trips(stage: Stage, size: Size) -> list[Row]:
     """Return the round trips per second of each program, and the relay's CPU time for each reply."""
-    bodies = record_bodies(size.round_trips)
     installed = stage.as_installed()
-    other = installed.other or _unpack_baseline(installed)
-    other_name = "pmp, the other version" if stage.other else "pmp, previous release"
     template = await _prepare_empty_store(installed)
     programs = {
         _THIS_VERSION: partial(_measure_version, template),
         _WITHOUT_JOURNAL: partial(_measure_version, template.without_journal()),
     }
-    if other:
-        programs[other_name] = partial(_measure_version, await _prepare_empty_store(other))
+    if installed.other:
+        programs[_OTHER_VERSION] = partial(_measure_version, await _prepare_empty_store(installed.other))
     programs["bare aio-pika loop"] = partial(_measure_program, stage, "bench.bare", _fill_record_queue)
     programs["Dramatiq"] = partial(_measure_program, stage, "bench.peer", peer.fill)
+    workloads = {name: await _size_workload(measure, size.round_trip_seconds) for name, measure in programs.items()}
     results: dict[str, list[_Round]] = defaultdict(list)
     turns = list(programs.items())
     for _ in range(size.record_rounds):
         for name, measure in turns:
-            results[name].append(await measure(bodies))
+            results[name].append(await measure(workloads[name]))
         turns.reverse()  # A machine that slows down then favors no program.
     rates = {name: [result.per_second for result in rounds] for name, rounds in results.items()}
     relay_times = {
         name: [result.relay_microseconds for result in rounds]
         for name, rounds in results.items()
-        if name in {_THIS_VERSION, _WITHOUT_JOURNAL, other_name}
+        if name in {_THIS_VERSION, _WITHOUT_JOURNAL, _OTHER_VERSION}
     }
     return [*_build_rows("round trips/s", rates), *_build_rows("relay's CPU time for each reply, µs", relay_times)]
 
 
-def _unpack_baseline(stage: Stage) -> Stage | None:
-    """Return a stage that runs the previous release on the same broker, or None if Git does not have that release."""
-    archive, checkout = stage.folder / "baseline.tar", stage.folder / "baseline"
-    checkout.mkdir(exist_ok=True)
-    try:
-        subprocess.run(["git", "archive", f"--output={archive}", _BASELINE_COMMIT], cwd=stage.checkout, check=True)
-    except OSError, subprocess.CalledProcessError:
-        print(f"The previous release is left out, because Git cannot provide commit {_BASELINE_COMMIT}.")
-        return None
-    subprocess.run(["tar", "--extract", f"--file={archive}"], cwd=checkout, check=True)
-    return replace(stage, checkout=checkout)
+async def _size_workload(measure: Callable[[Sequence[bytes]], Awaitable[_Round]], seconds: int) -> Sequence[bytes]:
+    """Return the messages that keep a program busy for about so long, so that the machine's changing speed affects all alike."""
+    trial = await measure(record_bodies(_TRIAL_MESSAGES))
+    return record_bodies(round(trial.per_second * seconds))
 
 
 async def _prepare_empty_store(stage: Stage) -> Template:

@@ -6,7 +6,6 @@ import os
 import signal
 import sqlite3
 import subprocess
-import sys
 import time
 from collections.abc import AsyncIterator, Iterator, Sequence
 from contextlib import AbstractContextManager, AsyncExitStack, aclosing, asynccontextmanager, contextmanager
@@ -16,6 +15,7 @@ from uuid import uuid4
 
 import aio_pika
 
+from bench.checkouts import THIS_CHECKOUT, find_python
 from bench.configuration import AUDIT_KEYS, SEALING_KEYS, build_installed_variables
 from bench.load import user
 from messages.errors import Misconfigured
@@ -43,7 +43,7 @@ class Stage:
     amqp_url: str
     management_url: str
     folder: Path
-    checkout: Path = Path(__file__).resolve().parents[1]
+    checkout: Path = THIS_CHECKOUT
     other: Stage | None = None
     """The version that this one is compared with."""
     program: Sequence[str] = PMP
@@ -148,7 +148,7 @@ class Stage:
         path = self.folder / f"{len(self._logs)}.log"
         with path.open("wb") as log:
             process = subprocess.Popen(
-                [sys.executable, *arguments],
+                [find_python(self.checkout), *arguments],
                 cwd=self.checkout,
                 env=self.environment(store) | extra,
                 stdout=log,

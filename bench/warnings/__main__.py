@@ -4,13 +4,13 @@ import argparse
 import json
 import os
 import subprocess
-import sys
 import tempfile
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Any
 
+from bench.checkouts import find_python
 from bench.drugs import load
 from bench.warnings import at_risk, ordinary
 from bench.warnings.arguments import check_arguments, make_parser
@@ -76,7 +76,7 @@ def _play(code: Path, drugs: Path, year: dict[str, Any]) -> dict[str, Any]:
         load(code, store, drugs / DIRECTORY, drugs / BULK_INGREDIENTS)
         given.write_text(json.dumps(year))
         environment = os.environ | {"PMP_STORE": str(store), "PYTHONPATH": str(code)}
-        command = [sys.executable, "-P", Path(__file__).with_name("play.py").resolve(), given, seen]
+        command = [find_python(code), "-P", Path(__file__).with_name("play.py").resolve(), given, seen]
         subprocess.run(command, env=environment, cwd=name, check=True)
         return json.loads(seen.read_text())
 

@@ -3,6 +3,7 @@
 from argparse import ArgumentParser, Namespace
 from pathlib import Path
 
+from bench.checkouts import find_python
 from bench.warnings.products import BULK_INGREDIENTS, DIRECTORY
 
 
@@ -18,15 +19,10 @@ def make_parser(command: str, description: str | None, *, oldest_version: str) -
 
 
 def check_arguments(parser: ArgumentParser, arguments: Namespace) -> None:
-    check_version(parser, "--other", arguments.other)
+    find_python(arguments.other)
     if not (arguments.drugs and arguments.names):
         parser.error("--drugs and --names are required.")
     last_names = arguments.names / "dist.all.last.2000.csv"
     for file in (arguments.drugs / DIRECTORY, arguments.drugs / BULK_INGREDIENTS, last_names):
         if not file.is_file():
             parser.error(f"{file} does not exist.")
-
-
-def check_version(parser: ArgumentParser, option: str, code: Path) -> None:
-    if not (code / "workers").is_dir():  # Python would silently import this version instead.
-        parser.error(f"{option} does not contain a version of this project.")

@@ -4,9 +4,9 @@ import argparse
 from contextlib import ExitStack
 from pathlib import Path
 
+from bench.checkouts import find_python
 from bench.warnings.accounts.state import ACCOUNTS_MIN, CHECKOUT, play_state
 from bench.warnings.accounts.story import LAST_DAY
-from bench.warnings.arguments import check_version
 from bench.warnings.notifications.measures import print_measures
 from bench.warnings.notifications.script import Version, to_date
 from tests.helpers.postgres import postgres_server
@@ -51,7 +51,7 @@ def _parse_arguments() -> argparse.Namespace:
         "--keep", type=Path, metavar="FOLDER", help="leave each state's SQLite database in this folder"
     )
     arguments = parser.parse_args()
-    check_version(parser, "--other", arguments.other)
+    find_python(arguments.other)
     if min(arguments.accounts) < ACCOUNTS_MIN:
         parser.error(f"--accounts must be {ACCOUNTS_MIN} or more.")
     if arguments.keep and not arguments.keep.is_dir():

@@ -12,11 +12,11 @@ from random import Random
 from select import PIPE_BUF
 from statistics import median
 
+from bench.checkouts import find_python
 from bench.warnings.accounts.bans import add_bans
 from bench.warnings.accounts.population import make_users
 from bench.warnings.accounts.state import CHECKOUT
 from bench.warnings.accounts.story import LAST_DAY, Story, import_state
-from bench.warnings.arguments import check_version
 from bench.warnings.notifications.script import Script, Version, to_timestamp
 from tests.helpers.postgres import postgres_server
 
@@ -54,7 +54,7 @@ def main() -> None:
     parser.add_argument("--accounts", type=int, default=30_000)
     parser.add_argument("--postgres", action="store_true", help="run on PostgreSQL")
     arguments = parser.parse_args()
-    check_version(parser, "other", arguments.other)
+    find_python(arguments.other)
     with ExitStack() as stack:
         url = stack.enter_context(postgres_server(print)).url if arguments.postgres else ""
         folder = stack.enter_context(tempfile.TemporaryDirectory())

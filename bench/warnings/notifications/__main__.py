@@ -8,8 +8,9 @@ from contextlib import ExitStack
 from pathlib import Path
 from random import Random
 
+from bench.checkouts import find_python
 from bench.drugs import load
-from bench.warnings.arguments import check_arguments, check_version, make_parser
+from bench.warnings.arguments import check_arguments, make_parser
 from bench.warnings.notifications.alerts import compare_alerts, measure_alerts, write_alert_year
 from bench.warnings.notifications.follow_ups import measure_follow_ups
 from bench.warnings.notifications.identifiers import measure_mixed_year, write_mixed_year
@@ -68,11 +69,11 @@ def _parse_arguments() -> argparse.Namespace:
     parser.add_argument("--only", choices=_PARTS, action="append", help="run only this part; may be repeated")
     arguments = parser.parse_args()
     if {*(arguments.only or _PARTS)} <= {"pharmacies", "follow-ups"}:  # These parts need neither drugs nor names.
-        check_version(parser, "--other", arguments.other)
+        find_python(arguments.other)
     else:
         check_arguments(parser, arguments)
     if arguments.baseline:
-        check_version(parser, "--baseline", arguments.baseline)
+        find_python(arguments.baseline)
     return arguments
 
 

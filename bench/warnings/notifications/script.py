@@ -8,7 +8,6 @@ import json
 import os
 import shutil
 import subprocess
-import sys
 import tempfile
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
@@ -19,6 +18,7 @@ from pathlib import Path
 from typing import Any
 from zoneinfo import ZoneInfo
 
+from bench.checkouts import find_python
 from bench.warnings.story import CLINIC, TODAY, Story, dispenser
 from tests.helpers.postgres import own_database
 
@@ -165,7 +165,7 @@ class Version:
             results_path = Path(folder, "results.json")
             script_path.write_text(json.dumps(content))
             environment = os.environ | {"PMP_STORE": database, "PYTHONPATH": str(self.code)}
-            command = [sys.executable, "-P", player.resolve(), script_path, results_path]
+            command = [find_python(self.code), "-P", player.resolve(), script_path, results_path]
             subprocess.run(command, env=environment, cwd=folder, check=True)
             results = json.loads(results_path.read_text())
             if keep_as:
