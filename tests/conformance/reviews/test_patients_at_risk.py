@@ -1,0 +1,102 @@
+"""Recounting only the patients who may reach a threshold gives the same rows as recounting everybody (rule 29)."""
+
+from random import Random
+from typing import get_args
+
+import pytest
+
+from bench.load import dea_number
+from handlers.reviews import projection, threshold_crossings
+from handlers.reviews.clinical_alerts import Rule
+from tests.conformance.reviews.duties import COLLEAGUE, DAY, DEA, START, Story, on
+from tests.helpers.databases import change, rows, sqlite_store
+from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, bring, record
+from tests.unit.handlers.bench import example_programme
+
+pytestmark = pytest.mark.long
+
+SETTINGS = {
+    "prescribers_and_dispensers": {"alert_prescribers": 3, "alert_dispensers": 2, "alert_window_days": 45},
+    "opioid_with_benzodiazepine": {"alert_opioid_with_benzodiazepine": True},
+    "daily_mme": {"alert_daily_mme": 50},
+}
+ANY = (OPIOID, BENZODIAZEPINE, BENZODIAZEPINE, UNKNOWN)
+PATIENTS = (
+    ({}, ANY),
+    ({"first_name": "KIM", "last_name": "SAMPLE", "address": "5 MILL RD"}, (OPIOID,)),
+    ({"first_name": "KIM", "last_name": "SAMPEL", "address": "5 MILL RD"}, (BENZODIAZEPINE,)),
+    ({"first_name": "LEE", "last_name": "MODEL", "date_of_birth": "1950-02-03"}, (BENZODIAZEPINE, UNKNOWN)),
+)
+PRESCRIBERS = (
+    {"dea": DEA, "last_name": "PRESCRIBER", "first_name": "SAM"},
+    COLLEAGUE,
+    COLLEAGUE | {"dea_suffix": "R1", "last_name": "FIRST"},
+    COLLEAGUE | {"dea_suffix": "R2", "last_name": "SECOND"},
+)
+
+
+def make_history(seed):
+    """Return each day with its records. Some are late, voided or revised, and some revisions overtake their records."""
+    chance, history, sent = Random(seed), [], []
+    for number, day in enumerate(sorted(chance.choices(range(-250, 100), k=30))):
+        patient, products = chance.choice(PATIENTS)
+        body = record(
+            str(number), filled_on=on(day - chance.choice((0, 0, 0, 20, 160))), patient=patient,
+            product_id=chance.choice(products), quantity=chance.choice(("30", "120")), days_supply=chance.choice((7, 30, 90)),
+            dispenser={"dea": dea_number(chance.randrange(3))}, prescriber=chance.choice(PRESCRIBERS),
+        )  # fmt: skip
+        if chance.random() < 0.15:
+            history.append((day, body | {"status": "revise", "quantity": "45"}))
+        history.append((day, body))
+        if sent and chance.random() < 0.15:
+            history.append((day, sent.pop(chance.randrange(len(sent))) | {"status": "void"}))
+        sent.append(body)
+    return history
+
+
+async def live(path, rule, seed):
+    """Return the treatments and the alerts after each record."""
+    async with sqlite_store(path) as store:
+        story = await Story.begin(store)
+        story.programme = example_programme(**SETTINGS[rule])
+        states = []
+        for day, body in make_history(seed):
+            story.now = START + day * DAY
+            await bring(store, body, now=story.now)
+            await story.settle()
+            states.append([set(await rows(store, f"SELECT * FROM {one}")) for one in ("treatments", "clinical_alerts")])
+            await change(store, "UPDATE clinical_alerts SET is_unsent = 0")
+        return states
+
+
+@pytest.mark.parametrize("seed", range(2))
+@pytest.mark.parametrize("rule", get_args(Rule))
+async def test_a_random_history_is_the_same_without_the_shortcut(tmp_path, monkeypatch, rule, seed):
+    with_shortcut = await live(tmp_path / "short.db", rule, seed)
+
+    async def select_everybody(_tx, _records, since, _policy):
+        return set(since)
+
+    for module in (projection, threshold_crossings):
+        monkeypatch.setattr(module, "select_at_risk", select_everybody)
+    assert with_shortcut == await live(tmp_path / "long.db", rule, seed)
+    assert any(alerts for _, alerts in with_shortcut)
+
+
+@pytest.mark.parametrize(("product", "is_recounted"), [(BENZODIAZEPINE, False), (OPIOID, True)])
+async def test_only_a_patient_at_risk_is_recounted(store, product, is_recounted):
+    story = await Story.begin(store)
+    story.programme = example_programme(alert_daily_mme=90, alert_prescribers=5, alert_dispensers=5)
+    await bring(store, record("first", filled_on=on(0), product_id=product), now=story.now)
+    await story.settle()
+    before = await rows(store, "SELECT records FROM treatments")
+    await change(store, "UPDATE treatments SET records = 5")  # Only a recount repairs this.
+    await story.fill(25)
+    assert (before, await rows(store, "SELECT records FROM treatments")) == ([(1,)], [(2 if is_recounted else 6,)])
+
+
+async def test_a_record_that_arrives_after_its_revision_is_not_added_to_the_treatment(store):
+    story = await Story.begin(store)
+    await story.fill(0, number="7", status="revise", quantity="45")
+    await story.fill(0, number="7")
+    assert await rows(store, "SELECT records FROM treatments") == [(1,)]
