@@ -29,10 +29,10 @@ from heapq import heappop, heappush
 from math import inf
 from typing import Final
 
-from handlers.reviews.repeats import assign_uncovered_days, flag_repeats
+from handlers.reviews.repeats import PARTIAL_FILL_DAYS_MAX, assign_uncovered_days, flag_repeats
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
-from store.fill_rows import normalize_prescription_number
+from store.fill_rows import normalize_prescription_number, read_fill_key
 
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
@@ -46,8 +46,6 @@ _CONTINUATION_SUPPLY_DAYS_MIN: Final = 14
 """A shorter supply does not get those three days, because they would be a quarter of it, or nearly."""
 _CANDIDATES_MAX: Final = 16
 """A fill is compared with at most this many running supplies. Someone may report 50,000 fills for one name."""
-_PARTIAL_FILL_DAYS_MAX: Final = 15
-"""If two partial fills state the same days' supply and it is longer than this, it is that of the whole prescription."""
 
 _GroupKey = tuple[object, ...]
 """The values that a group of similar supplies has in common."""
@@ -336,19 +334,26 @@ def _place_overlap(earlier: Supply, fill: Supply, days_saved: int) -> Supply:
 
 
 def _are_parts_of_one_fill(earlier: Supply, later: Supply) -> bool:
+    """Return whether both belong to one fill that was dispensed in parts. Some software gives all parts one number."""
     _, number, _, fill_number, _, partial_fill = earlier.key
     _, later_number, _, later_fill_number, _, later_partial_fill = later.key
     return (
-        partial_fill != later_partial_fill
+        bool(partial_fill or later_partial_fill)
         and (earlier.pharmacy, fill_number) == (later.pharmacy, later_fill_number)
         and normalize_prescription_number(number) == normalize_prescription_number(later_number)
     )
 
 
 def _are_consecutive_partial_fills(earlier: Supply, later: Supply) -> bool:
-    """Return whether both are parts of one fill and each states its own days. Such parts are used one after the other."""
-    has_own_days = earlier.days_supply != later.days_supply or later.days_supply <= _PARTIAL_FILL_DAYS_MAX
-    return has_own_days and _are_parts_of_one_fill(earlier, later)
+    """Return whether both are parts of one fill and each states its own days. Such parts are used one after the other.
+
+    A prescription has one daily dose, so parts with equal days but different quantities state the days of the whole.
+    """
+    if not _are_parts_of_one_fill(earlier, later):
+        return False
+    has_same_quantity = read_fill_key(earlier.key).quantity == read_fill_key(later.key).quantity
+    are_equal_short_parts = has_same_quantity and later.days_supply <= PARTIAL_FILL_DAYS_MAX
+    return earlier.days_supply != later.days_supply or are_equal_short_parts
 
 
 def _routine_early_days(supply: Supply) -> int:

@@ -3,7 +3,8 @@
 import pytest
 
 from tests.clinical import products as p
-from tests.clinical.reading import MME
+from tests.clinical.clinic import day
+from tests.clinical.reading import MME, assessed, cautions
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -85,6 +86,33 @@ async def test_a_revision_of_the_quantity_strength_and_prescriber_counts_once(cl
     number = await clinic.fill(p.OXYCONTIN_20, 40, 20, -5)
     await clinic.fill(p.OXYCONTIN_30, 30, 20, -5, prescription_number=number, prescriber=1, status="revise")
     assert (await clinic.report()).summary.active_mme == 30 / 20 * 30 * 1.5
+
+
+@pytest.mark.parametrize("second", [{"partial_fill": 1}, {"partial_fill": 1, "status": "revise"}, {"partial_fill": 2}])
+async def test_equal_short_parts_follow_each_other_whatever_their_numbers(clinic, second):
+    number = await clinic.fill(p.OXYCODONE_10, 40, 10, -5, partial_fill=1)
+    await clinic.fill(p.OXYCODONE_10, 40, 10, -4, prescription_number=number, written_on=day(-5), **second)
+    assert assessed(await clinic.report(), MME) == ("not_reached", 40 / 10 * 10 * 1.5)
+    assert await clinic.alerts() == set()
+
+
+@pytest.mark.parametrize(
+    ("partial_fill", "days_later", "may_be_one_part"), [(1, 1, True), (1, 6, True), (1, 7, False), (2, 1, False)]
+)
+async def test_equal_long_parts_with_one_number_may_be_one_part(clinic, partial_fill, days_later, may_be_one_part):
+    number = await clinic.fill(p.OXYCODONE_10, 120, 30, -10, partial_fill=1)
+    await clinic.fill(p.OXYCODONE_10, 120, 30, days_later - 10, prescription_number=number, partial_fill=partial_fill)
+    report = await clinic.report()
+    dose = 120 / 30 * 10 * 1.5
+    assert assessed(report, MME) == (("cannot_tell", dose) if may_be_one_part else ("reached", 2 * dose))
+    assert ("possible_duplicate" in cautions(report)) == may_be_one_part
+
+
+@pytest.mark.parametrize(("days_later", "highest"), [(1, 112), (6, 80)])
+async def test_unequal_parts_that_state_the_same_short_supply_add_up(clinic, days_later, highest):
+    number = await clinic.fill(p.OXYCODONE_5, 32, 7, -8, partial_fill=1)
+    await clinic.fill(p.OXYCODONE_5, 80, 7, days_later - 8, prescription_number=number, partial_fill=2)
+    assert assessed(await clinic.report(), MME)[1] == round(highest / 7 * 5 * 1.5, 1)
 
 
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
