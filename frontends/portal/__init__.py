@@ -14,7 +14,7 @@ Words with a special meaning:
 * A *list* is a named, paged query of the back end, and a *notice* is a message that the next page shows once.
 * Tokens, IDs and encryption keys are derived from a ``BrowserSecret`` in a cookie, so any portal process can serve a request.
 * A form is *stale* if the user has signed in or out since it was shown. Its text is kept as an *unsent form*.
-* A form is *outdated* if a record on its page has changed since it was shown. It is refused once (``shown_records.py``).
+* A form is *outdated* if what it depends on has changed since it was shown. It is refused once (``shown_records.py``).
 * A *launch* opens one patient's report from a chart in an EHR, and a *schedule* is a pasted list of patients to search for.
 * ``context.visitor`` is the signed-in user or None, and ``context.posted`` is the submitted form. ``read_list`` returns a page of
   a list, and ``read_one`` one row of it. ``new_id`` makes the ID of a new record, which is the same for a double click.

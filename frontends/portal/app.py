@@ -118,6 +118,7 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         response = _render_exception(context, error)
     if context.next_secret != context.secret:  # The user signed in or out, so the cached pages must go.
         await cached_pages.delete_pages(context)
+        await context.sent_forms.clear()
     if context.signed_out_identity:
         await saved_schedule.delete_schedule(context)
     if request.method == "POST":
@@ -167,7 +168,7 @@ async def _handle_post(context: RequestContext, page: Page, rate_limit: RateLimi
         with _limit_public_forms(context, page, rate_limit):
             may_take_effect = context.is_form_current or page.takes_stale_forms
             if may_take_effect and not _is_autosave(context):
-                return await page.handler(context)
+                return context.keep_entries(await page.handler(context))
     return await _save_unsent_form(context, page)
 
 
@@ -238,8 +239,7 @@ def _may_have_ended_session(context: RequestContext) -> bool:
 async def _restore_unsent_form(context: RequestContext, page: Page) -> Response:
     """Show the unsent input in its form. If the page lacks that form, as for a later step, show the input alone."""
     response = await page.handler(context)
-    form_marker = f'name="_form" value="{context.unsent.get("_form")}"'.encode()
-    has_form = isinstance(response, HTMLResponse) and form_marker in response.body
+    has_form = isinstance(response, HTMLResponse) and context.unsent.is_in(bytes(response.body).decode())
     is_restored = has_form and any(form.errors for form in context.forms)  # A restored form shows a "not sent" error.
     if not is_restored:
         context.status = 422

@@ -42,6 +42,15 @@ class FormData:
         """Return whether the user entered anything besides passwords. Inputs that begin with "_" are the portal's own."""
         return any(value for name, value in self.without_secrets() if not name.startswith("_"))
 
+    @property
+    def entries(self) -> list[str]:
+        """Return what stands in the text boxes, which the hidden inputs ``_text`` name."""
+        return [text for name in dict.fromkeys(self.texts.getlist("_text")) if (text := self.get(name)).strip()]
+
+    def is_in(self, html: str) -> bool:
+        """Return whether a page has this form."""
+        return f'name="_form" value="{self.get("_form")}"' in html
+
     def without_secrets(self, *left_out: str) -> list[tuple[str, str]]:
         """Return the inputs that a page may carry to the next request: all but passwords and those in ``left_out``."""
         return [

@@ -14,7 +14,7 @@ from frontends.portal.fields import Checkbox, Field, Group, Mistake
 from frontends.portal.form_data import FormData
 from frontends.portal.request_context import RequestContext
 from frontends.portal.sending import Refused, Waiting
-from frontends.portal.shown_records import fingerprint, read_fingerprints
+from frontends.portal.shown_records import fingerprint, read_fingerprints, record_key
 from messages.answer import Answer
 from messages.errors import Invalid, Transient, Unanswered
 from messages.list import ListPage
@@ -28,6 +28,7 @@ OUTDATED = (
     "information and try again."
 )
 _REPLACED: Final = "This was changed after you opened the page. The current value is shown."
+_ALL_DEPENDENCIES: Final = record_key("depends_on")
 WHOLE_FORM: Final = ""
 """The key in ``Form.errors`` of an error that belongs to no field."""
 _SEARCH_CHARS_MAX: Final = 200
@@ -37,18 +38,18 @@ _SEARCH_CHARS_MAX: Final = 200
 class Form:
     """One form on a page. If the request posted it, its fields are read at once.
 
-    It is refused if a record that the page has read so far has changed since the form was shown (see ``shown_records.py``).
-
     Args:
         visit: the request context, under the name that the templates use for it.
         parts: the fields, and groups of fields.
         name: distinguishes the forms of one page. It is posted as the hidden input ``_form``.
-        initial: the values to show at first, by field name.
+        initial: the current values that the form would replace, by field name.
+        suggested: other values to show at first, such as today's date. A change in them refuses nothing.
+        depends_on: what the user's decision rests on, by the words with which a refusal names it. The form is refused if one
+            of these or of ``initial`` has changed since it was shown (see ``shown_records.py``). Without this argument, any
+            change in a record that the page has read refuses it. A form with a file is never refused, which would lose the file.
         errors: error messages, by error code, for rejections that belong to no field.
         is_dangerous: whether the button is styled as a destructive action.
         is_carried: whether the request posted this form's inputs under another name, as a later step does.
-        ignores_changes: whether the form takes effect even if the page's records have changed, as a reply does. So does any
-            form with a file, which a refusal would lose.
     """
 
     def __init__(
@@ -58,10 +59,11 @@ class Form:
         button: str = "Continue",
         name: str = "form",
         initial: Mapping[str, Any] | None = None,
+        suggested: Mapping[str, Any] | None = None,
+        depends_on: Mapping[str, object] | None = None,
         errors: Mapping[str, str] | None = None,
         is_dangerous: bool = False,
         is_carried: bool = False,
-        ignores_changes: bool = False,
     ) -> None:
         self._context = visit
         self.parts = parts
@@ -81,10 +83,12 @@ class Form:
         """The back end's reply, once it has refused a message of this form."""
         self.is_unanswered = False
         """Whether RabbitMQ has confirmed a message of this form that has no outcome yet."""
+        self.changes: list[str] = []
+        """What has changed since the form was shown, if it was refused for that reason."""
         self._messages_by_code = errors or {}
-        self._initial = {name: value for name, value in (initial or {}).items() if name in self.fields}
-        has_file = any(field.widget == "file" for field in self.fields.values())
-        self._is_protected = bool(visit.shown) and not (ignores_changes or has_file)
+        self._depends_on = depends_on
+        self._initial = {**(suggested or {}), **(initial or {})}
+        self._current = {name: value for name, value in (initial or {}).items() if name in self.fields}
 
         self._context.forms.append(self)
         if self.is_posted:
@@ -100,31 +104,47 @@ class Form:
 
     @property
     def shown(self) -> dict[str, str]:
-        """Return the fingerprints that the form posts: those of the page's records, and of its own initial values."""
-        if not self._is_protected:
+        """Return the fingerprints that the form posts: those of what it depends on, and of the values that it would replace."""
+        records = self._context.shown
+        if self._depends_on is not None:
+            records = {record_key(words): fingerprint(value) for words, value in self._depends_on.items()}
+            records[_ALL_DEPENDENCIES] = fingerprint(records)
+        if not records or any(field.widget == "file" for field in self.fields.values()):
             return {}
-        return self._context.shown | {name: fingerprint(value) for name, value in self._initial.items()}
+        inputs = self._build_inputs(self._current)
+        return records | {name: _fingerprint_field(inputs, name) for name in self._current}
 
     def _refuse_if_outdated(self, received: FormData) -> None:
         """Show the values that have changed in place of the user's, so that a second try does not undo them.
 
         The user's other entries stay, except for confirmations, which were about the earlier state.
         """
-        if not (self._is_protected and self._context.is_outdated):
-            return
         earlier, current = read_fingerprints(received), self.shown
+        if not (earlier and current) or self._context.was_sent:
+            return
+        changed = {key for key in earlier | current if earlier.get(key) != current.get(key)}
+        # A colleague who has entered the same value is not overruled.
+        replaced = [
+            name
+            for name in self.fields
+            if name in changed and _fingerprint_field(self.typed, name) != current.get(name)
+        ]
+        if not (self._context.is_outdated if self._depends_on is None else _ALL_DEPENDENCIES in changed or replaced):
+            return
         self.errors = {WHOLE_FORM: OUTDATED}
-        inputs = self.typed.multi_items()
-        for name, field in self.fields.items():
-            has_changed = earlier.get(name) != current.get(name)
-            is_confirmation = isinstance(field, Checkbox) and name not in self._initial
-            if has_changed or is_confirmation:
-                inputs = [(input_name, text) for input_name, text in inputs if _name_field(input_name) != name]
-            if has_changed:
-                value = self._initial.get(name)
-                inputs += [] if value is None else field.inputs(value)
-                self.fail(_REPLACED, name)
-        self.typed = ImmutableMultiDict(inputs)
+        self.changes = [words for words in self._depends_on or () if record_key(words) in changed]
+        for name in replaced:
+            self.fail(_REPLACED, name)
+            is_edited = _fingerprint_field(self.typed, name) != earlier.get(name)
+            texts = _list_texts(self.typed, name)
+            if texts and is_edited and self.fields[name].widget in ("text", "date"):
+                self._context.entries.append("/".join(texts))
+        confirmations = [
+            name for name, field in self.fields.items() if isinstance(field, Checkbox) and name not in self._initial
+        ]
+        kept = [item for item in self.typed.multi_items() if _name_field(item[0]) not in (*replaced, *confirmations)]
+        new_inputs = self._build_inputs({name: self._current.get(name) for name in replaced})
+        self.typed = ImmutableMultiDict(kept + new_inputs.multi_items())
 
     # Input.
 
@@ -150,12 +170,15 @@ class Form:
 
     def show(self, values: Mapping[str, Any]) -> None:
         """Show these values, by the names of the fields, in place of what was typed."""
+        self.typed = self._build_inputs(values)
+
+    def _build_inputs(self, values: Mapping[str, Any]) -> ImmutableMultiDict[str, str]:
         inputs = []
         for field in self.fields.values():
             value = values.get(field.name)
             if value is not None:
                 inputs += field.inputs(value)
-        self.typed = ImmutableMultiDict(inputs)
+        return ImmutableMultiDict(inputs)
 
     def is_used(self, group: Group) -> bool:
         """Return whether a field of the group has a value or an error."""
@@ -316,6 +339,15 @@ class Form:
 def _name_field(input_name: str) -> str:
     """Return the name of an input's field. The inputs of a date are named like "born-month"."""
     return input_name.partition("-")[0]
+
+
+def _list_texts(inputs: ImmutableMultiDict[str, str], name: str) -> list[str]:
+    return [text for input_name, text in inputs.multi_items() if _name_field(input_name) == name and text.strip()]
+
+
+def _fingerprint_field(inputs: ImmutableMultiDict[str, str], name: str) -> str:
+    """Return the fingerprint of a field's inputs. Browsers change line breaks, so only the words count."""
+    return fingerprint(" ".join(_list_texts(inputs, name)).split())
 
 
 def _flatten_groups(parts: tuple[Field | Group, ...]) -> Iterator[Field]:

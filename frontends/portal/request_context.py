@@ -11,7 +11,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import date, datetime
-from functools import cached_property
+from functools import cached_property, partial
 from typing import Any, Protocol
 from urllib.parse import urlencode
 
@@ -40,7 +40,7 @@ from frontends.portal.navigation import get_home_path, list_menu_links
 from frontends.portal.rendering import templates
 from frontends.portal.sending import Origin, Refused, Sender, Waiting, new_form_id
 from frontends.portal.session_cache import SessionCache
-from frontends.portal.shown_records import fingerprint, read_fingerprints
+from frontends.portal.shown_records import fingerprint, read_fingerprints, record_key
 from frontends.portal.site import Site
 from frontends.server_common.client_address import get_client_address
 from messages.answer import Answer
@@ -57,9 +57,11 @@ VISITOR = "visitor"
 """The ``identity`` of anyone who is not signed in."""
 
 
-class HasErrors(Protocol):
-    """A form, as far as the layout needs it."""
+class PageForm(Protocol):
+    """A ``Form``, as far as the layout needs it."""
 
+    name: str
+    is_posted: bool
     errors: dict[str, str]
 
 
@@ -86,7 +88,7 @@ class RequestContext:
     visitor: SignedIn | None = None
     """The signed-in user, or None."""
     posted: FormData = field(default_factory=FormData)
-    forms: list[HasErrors] = field(default_factory=list)
+    forms: list[PageForm] = field(default_factory=list)
     """The forms that the page has created. Each adds itself, so that the layout can list its errors."""
     status: int = 200
     """The HTTP status of the rendered page."""
@@ -99,9 +101,13 @@ class RequestContext:
     is_valid_sign_in: bool = field(default=False, init=False)
     """Whether the posted form was a successful step of a sign-in, which does not count against the address's limit."""
     shown: dict[str, str] = field(default_factory=dict, init=False)
-    """The fingerprint of each record that the page has read. Its forms post them back."""
+    """The fingerprint of each record that the page has read. A form that names no dependencies posts them back."""
     is_outdated: bool = field(default=False, init=False)
     """Whether one of these records has changed since the posted or unsent form was shown."""
+    was_sent: bool = field(default=False, init=False)
+    """Whether the posted form has been sent. A second click sees its own change, repeats the message, and gets the same reply."""
+    entries: list[str] = field(default_factory=list, init=False)
+    """Text that the user typed, and that its form cannot show any more. The layout shows it instead."""
 
     def __post_init__(self) -> None:
         # ``of`` creates a new anonymous secret if the cookie is missing or malformed.
@@ -290,7 +296,7 @@ class RequestContext:
             raise
         except (BrokerAway, Invalid) as error:
             if not isinstance(error, Unanswered):  # The message may not have left, so a retry is compared again.
-                await self._sent_forms.remove(self._sender.form_id)
+                await self.sent_forms.remove(self._sender.form_id)
             raise
 
     async def read[Parsed: BaseModel](
@@ -302,6 +308,7 @@ class RequestContext:
             fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
         origin = None if is_public_list else self.origin  # Anonymous page views stay out of the log.
         answer = await Sender(self.site, self.secret, origin=origin).send(model, fields)
+        await self._notice_first_click()
         return parse_result(answer, returns)
 
     async def read_list(self, name: str, /, **fields: Any) -> ListPage:
@@ -316,7 +323,7 @@ class RequestContext:
     ) -> Parsed:
         """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found".
 
-        The forms that the page creates afterward are refused if the row changes before they are posted.
+        The page's forms without ``depends_on`` are refused if the row changes. The public lists have settings, not records.
         """
         try:
             page = await self.read(ListRequested, ListPage, list=name, only=only, **fields)
@@ -324,24 +331,36 @@ class RequestContext:
             raise HTTPException(404) from None
         for item in page.items:
             if isinstance(item, returns):
-                await self.note_shown(f"{name} {only}", item)
+                if name not in PUBLIC_LISTS:
+                    await self.note_shown(f"{name} {only}", item)
                 return item
         raise HTTPException(404)
 
     async def note_shown(self, name: str, record: object) -> None:
         """Protect the page's forms against a change of something that does not come from ``read_one``."""
-        key = f"record.{fingerprint(name)}"
+        key = record_key(name)
         self.shown[key] = fingerprint(record)
         form = self.posted if self.posted.texts else self.unsent
-        has_changed = read_fingerprints(form).get(key) not in (None, self.shown[key])
-        # The second click of a double click sees its own change. It repeats the first one's message, and gets the same reply.
-        if has_changed and not await self._sent_forms.get(self._sender.form_id):
-            self.is_outdated = True
+        self.is_outdated |= read_fingerprints(form).get(key) not in (None, self.shown[key])
+        await self._notice_first_click()
+
+    async def _notice_first_click(self) -> None:
+        """Look after each read, because the first click may have taken effect just before it."""
+        if self.posted.texts and await self.sent_forms.get(self._sender.form_id):
+            self.was_sent = True
 
     async def note_taking_effect(self) -> None:
         """Remember the posted form before it changes anything, because a second click may arrive at any moment."""
-        if self.posted.get("_shown"):
-            await self._sent_forms.put(self._sender.form_id, b"sent", is_of_user=self.visitor is not None)
+        self.was_sent = True
+        if self.posted.get("_shown") or self.posted.entries:
+            await self.sent_forms.put(self._sender.form_id, b"sent", is_of_user=self.visitor is not None)
+
+    @property
+    def has_unsaved_entries(self) -> bool:
+        """Return whether text was posted that has not taken effect: its form has failed, or the page no longer builds it."""
+        posted_forms = [form for form in self.forms if form.is_posted]
+        has_failed = any(form.errors for form in posted_forms) if posted_forms else not self.was_sent
+        return bool(self.posted.entries) and has_failed and self.status != 202
 
     # Responses.
 
@@ -351,7 +370,8 @@ class RequestContext:
         failed_forms = [form for form in self.forms if form.errors]
         page_template = templates().get_template(template)
         warnings = _read_sign_in_warnings(self._notice)
-        html = page_template.render(
+        render_html = partial(
+            page_template.render,
             {"notice": "" if warnings else self._notice, "sign_in_warnings": warnings} | variables,
             visit=self,
             user=self.visitor,
@@ -361,6 +381,9 @@ class RequestContext:
             links=list_menu_links(self.visitor),
             home=get_home_path(self.visitor),
         )
+        html = render_html(entries=self.entries)
+        if self.has_unsaved_entries and not self.posted.is_in(html):
+            html = render_html(entries=self.posted.entries)
         self._notice = ""
         status = 422 if failed_forms and self.status == 200 else self.status
         return HTMLResponse(html, status)
@@ -369,6 +392,15 @@ class RequestContext:
         """Go to another page. The notice appears at its top, once: say what happened and what happens next."""
         self._next_notice = notice or self._notice
         return RedirectResponse(path, 303)
+
+    def keep_entries(self, response: Response) -> Response:
+        """Return a page's response, unless it is a redirect that would lose the user's text. Then show the text first."""
+        if not (isinstance(response, RedirectResponse) and self.has_unsaved_entries):
+            return response
+        self._notice, self._next_notice, self.status = self._next_notice, "", 422
+        self.forms = []  # Their errors would point to fields that the page does not have.
+        link = ("Continue", response.headers["location"])
+        return self.render("message.html", "Your form was not submitted", link=link)
 
     def set_cookies(self, response: Response) -> None:
         """Add the cookies that have changed."""
@@ -385,7 +417,8 @@ class RequestContext:
         return Sender(self.site, self.secret, form_id=self.posted.get("_id"), origin=self.origin)
 
     @property
-    def _sent_forms(self) -> SessionCache:
+    def sent_forms(self) -> SessionCache:
+        """Return the IDs of the forms that this session has sent."""
         return SessionCache(self.site, self.secret, topic="sent forms")
 
     def _cookie(self, name: str) -> str:

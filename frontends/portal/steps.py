@@ -25,15 +25,24 @@ class Steps:
     """The forms of the steps that are possible now.
 
     A posted form is included even if its step is no longer possible. That way, the second click of a double click gets
-    the same reply as the first, and a user who came too late does not lose the text.
+    the same reply as the first, and a user who came too late does not lose the text. ``depends_on`` has the
+    argument of that name for each step's form. Every step also depends on being possible.
     """
 
-    def __init__(self, visit: RequestContext, steps: Mapping[str, Step], possible: Collection[str]) -> None:
-        self.offered = [
-            (step, Form(visit, *step.fields, button=step.button, name=name))
-            for name, step in steps.items()
-            if name in possible or name == visit.posted.get("_form")
-        ]
+    def __init__(
+        self,
+        visit: RequestContext,
+        steps: Mapping[str, Step],
+        possible: Collection[str],
+        depends_on: Mapping[str, Mapping[str, object]],
+    ) -> None:
+        self.offered: list[tuple[Step, Form]] = []
+        for name, step in steps.items():
+            if name in possible or name == visit.posted.get("_form"):
+                dependencies = {"the status": name in possible, **depends_on.get(name, {})}
+                self.offered.append(
+                    (step, Form(visit, *step.fields, button=step.button, name=name, depends_on=dependencies))
+                )
 
     async def send(self, **more: Any) -> str | None:
         """Send the posted form with more fields, and return its notice. Return None if no step took effect."""

@@ -267,6 +267,27 @@ def _list_available_actions(account: ListedAccount) -> dict[str, str]:
     return labels
 
 
+def _list_dependencies(account: ListedAccount, action_name: str) -> Mapping[str, object]:
+    """Return what an action rests on, besides the values that its form replaces."""
+    registrations = [
+        (held.number, held.expires_on, held.reported_status) for held in account.credentials if held.credential == "csp"
+    ]
+    new_addresses = [request.value for request in account.requests or () if request.what == "address"]
+    mfa_changes = [change for change in account.changes if change.what in ("factor_added", "factor_removed")]
+    by_action: dict[str, Mapping[str, object]] = {
+        "keep": {"the user’s reported change": account.in_question, "the agency’s roster": account.delisted_by},
+        "confirm-numbers": {"the numbers that other accounts share": account.shared_numbers},
+        "confirm-name": {},
+        "name": {},
+        "address": {"the email address": account.email, "the requested email address": new_addresses},
+        "training": {"the training date": account.trained_on},
+        "renewal": {"the state controlled substance registration": registrations},
+        "remove-factor": {"the user’s MFA": mfa_changes[:1]},
+    }
+    status = {"the account’s status": (account.state, account.causes, _describe_suspension(account))}
+    return by_action.get(action_name, status)
+
+
 def _describe_suspension(account: ListedAccount) -> dict[str, object]:
     """Return the values of an administrator's suspension of the account, which are empty if there is none."""
     suspension = next((cause for cause in account.causes if cause.cause == "administrator"), None)
@@ -341,6 +362,7 @@ async def act_on_account(context: RequestContext) -> Response:
         *action.fields,
         button=action.label,
         initial=initial,
+        depends_on=_list_dependencies(account, context.path["act"]),
         is_dangerous=action.is_dangerous,
         errors=action.errors,
     )

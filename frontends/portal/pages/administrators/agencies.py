@@ -135,7 +135,9 @@ async def _record_list(context: RequestContext, current_agency: ListedAgency | N
         # The user must check this box to submit the form.
         Checkbox("is_whole", "This is the complete roster, and it replaces any previous roster", is_sent=False),
         button="Save roster",
-        initial={"sent_on": context.today} | (_get_initial_values(current_agency) if current_agency else {}),
+        initial=_get_initial_values(current_agency) if current_agency else {},
+        suggested={"sent_on": context.today},
+        depends_on={},
     )
     # An existing agency keeps its name, and its new list may be empty.
     fixed_fields: dict[str, Any] = (

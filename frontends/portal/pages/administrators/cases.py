@@ -31,7 +31,8 @@ async def close_case_for_user(context: RequestContext) -> Response:
         ),
         button="Close case",
         name="confirm",
-        initial={"case_number": number},
+        suggested={"case_number": number},
+        depends_on={},
         errors={
             "case_not_open": "This case is already closed.",
             "user_keeps_case": "The account has been reinstated, so only its user can close the case.",

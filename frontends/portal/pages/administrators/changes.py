@@ -99,8 +99,7 @@ def _list_actions(
 ) -> list[FormAction]:
     """Return the actions that decide each change, and then those that judge each document."""
     actions = [action for request in requests for action in _build_decision_actions(context, request)]
-    uploads = registration_parts.current_documents(registration)
-    for action in build_document_actions(context, uploads, owner_noun="user"):
+    for action in build_document_actions(context, registration, owner_noun="user"):
         actions.append(action._replace(fields=action.fields | {"registration_id": registration.registration_id}))
     return actions
 
@@ -111,7 +110,9 @@ def _build_decision_actions(context: RequestContext, request: ListedChange) -> l
     # This warning means that a closed account of what seems to be another person had one of the numbers.
     if any(warning.code == "closed_account" for warning in request.warnings):
         checks.append(Checkbox("numbers_confirmed", _NUMBERS_CONFIRMED_LABEL))
-    approve = Form(context, *checks, name=f"approve-{request.change_id}", button="Approve")
+    approve = Form(
+        context, *checks, name=f"approve-{request.change_id}", button="Approve", depends_on={"the request": request}
+    )
     if request.what == "numbers":
         hint = "This will be saved in the account history."
         approved_notice = "The credential numbers have been corrected."
@@ -123,7 +124,9 @@ def _build_decision_actions(context: RequestContext, request: ListedChange) -> l
     reason = Text(
         "reason", "Reason", hint=hint, rows=3, errors={"missing": "Enter the reason for rejecting the change."}
     )
-    reject = Form(context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True)
+    reject = Form(
+        context, reason, name=f"reject-{request.change_id}", button="Reject change", is_dangerous=True, depends_on={}
+    )
     ids = {"account_id": request.account_id, "change_id": request.change_id}
     return [
         FormAction(approve, AccountChangeDecided, ids | {"decision": "approve"}, approved_notice),
@@ -220,5 +223,10 @@ def _build_numbers_form(
         CORRECTION_REASON,
         button="Submit for approval",
         initial=current_numbers,
+        depends_on={
+            "the pending correction": [
+                request.change_id for request in account.requests or () if request.what == "numbers"
+            ]
+        },
         errors={"nothing_changed": "No changes were made. Enter at least one corrected number."},
     )

@@ -19,6 +19,7 @@ from frontends.portal.pages.dispensers.dispenser_request import read_registratio
 from frontends.portal.request_context import RequestContext
 from frontends.portal.routing import page
 from frontends.portal.sending import Refused
+from frontends.portal.shown_records import fingerprint, read_fingerprints
 from frontends.portal.text_input import parse_addresses
 from messages.dispenser import (
     FURTHER_CONTACTS_MAX,
@@ -245,7 +246,7 @@ async def add_pharmacy(context: RequestContext) -> Response:
         ticket = await context.read_one("open_tickets", ListedTicket, ticket_number, acting="staff")
         initial |= read_registration_request(ticket)
     fields = [*_TYPE_FIELDS, *_DETAIL_FIELDS, *([senders_field] if options else [])]
-    form = Form(context, *fields, button="Add pharmacy", initial=initial)
+    form = Form(context, *fields, button="Add pharmacy", suggested=initial, depends_on={})
     submitters = [portal_login, *(form.values.get("submitters") or ())]
     # With ``is_new``, a number that is already registered is rejected instead of having its data replaced.
     if answer := await form.send(DispenserRegistered, **_validate_details(form), submitters=submitters, is_new=True):
@@ -295,7 +296,11 @@ async def change_pharmacy(context: RequestContext) -> Response:
     fields = _list_change_fields(pharmacy, context.today)
     if questions:
         fields.insert(0, Group("The DEA number has changed. Who may still report?", *questions.values()))
-    form = Form(context, *fields, button="Save changes", initial=initial)
+    depends_on = {
+        "the closure": pharmacy.closed_on,
+        "the signs of a treatment program": pharmacy.may_be_treatment_program,
+    }
+    form = Form(context, *fields, button="Save changes", initial=initial, depends_on=depends_on)
     _validate_decision(form, pharmacy)
     leaving = [sender for sender, question in questions.items() if form.values.get(question.name) == "remove"]
     if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
@@ -326,11 +331,14 @@ async def change_pharmacy(context: RequestContext) -> Response:
 def _ask_about_submitters(context: RequestContext, pharmacy: ListedDispenser) -> dict[str, Choice]:
     """Return a question for each submitter account if the posted form replaces the DEA number, as a sale does."""
     posted_dea = normalize_identifier(context.posted.get("dea"))
-    if not (context.posted.texts and pharmacy.dea) or posted_dea == pharmacy.dea or context.is_outdated:
+    was_shown = read_fingerprints(context.posted).get("dea") == fingerprint(
+        [pharmacy.dea]
+    )  # Otherwise the form is outdated.
+    if not was_shown or posted_dea == pharmacy.dea:
         return {}
     return {
         sender: Choice(
-            f"submitter_{index}",
+            f"submitter_{fingerprint(sender)}",
             f"Submitter “{sender}”",
             options={
                 "keep": "Keep: it still reports for this pharmacy",
@@ -339,7 +347,7 @@ def _ask_about_submitters(context: RequestContext, pharmacy: ListedDispenser) ->
             is_sent=False,
             errors={"missing": "Select whether to keep this submitter."},
         )
-        for index, sender in enumerate(pharmacy.submitters)
+        for sender in pharmacy.submitters
         if sender != context.site.publisher.user  # The contacts decide who may use the portal.
     }
 
@@ -419,7 +427,8 @@ async def exempt_pharmacy(context: RequestContext) -> Response:
             is_optional=True,
         ),
         button="Save exemption",
-        initial={"from_on": pharmacy.missing_from or context.today},
+        suggested={"from_on": pharmacy.missing_from or context.today},
+        depends_on={"the exemptions": pharmacy.exemptions},
     )
     if form.is_valid and form.values["to_on"] and form.values["to_on"] < form.values["from_on"]:
         form.fail("The end date cannot be before the start date.", "to_on")
@@ -443,7 +452,10 @@ async def end_exemption(context: RequestContext) -> Response:
         "no_exemption": "This pharmacy has no exemption that extends past this date.",
     }
     last_day_field = Date("ended_on", "Last day of the exemption", hint="", errors=errors)
-    form = Form(context, last_day_field, button="End exemption", initial={"ended_on": context.today})
+    depends_on = {"the exemptions": pharmacy.exemptions}
+    form = Form(
+        context, last_day_field, button="End exemption", suggested={"ended_on": context.today}, depends_on=depends_on
+    )
     if await form.send(DispenserExemptionEnded, dispenser=pharmacy.number):
         return _redirect_to_pharmacy(
             context,
@@ -481,6 +493,7 @@ async def close_pharmacy(context: RequestContext) -> Response:
         *([stop_reminders_field] if has_missing_reports else []),
         button="Close pharmacy",
         initial=dict(pharmacy),
+        depends_on={"the DEA number": pharmacy.dea},
         is_dangerous=True,  # The button and the advice are styled as a warning.
     )
     if await form.send(DispenserClosed, dispenser=pharmacy.number):

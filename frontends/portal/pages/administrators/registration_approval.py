@@ -35,6 +35,12 @@ def build_approval_form(context: RequestContext, registration: ListedRegistratio
         name="approve",
         button="Accept documents and approve" if unreviewed else "Approve",
         errors={"form_changed": OUTDATED},
+        depends_on={
+            "the applicant’s information": registration.form,
+            "the documents": registration.documents,
+            "the questions and answers": registration.questions,
+            "the warnings": (registration.warnings, registration.listed_by),
+        },
     )
     if form.is_posted and (obstacle := _describe_obstacle(registration)):
         form.errors = {WHOLE_FORM: obstacle}  # The page no longer has the form, so other errors would make no sense.

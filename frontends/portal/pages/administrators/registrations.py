@@ -86,8 +86,8 @@ async def decide_registration(context: RequestContext) -> Response:
     if redirect := await registration_approval.process_approval(context, approval, registration):
         return redirect
     actions = [
-        *_build_decision_actions(context),
-        *build_document_actions(context, registration.documents, owner_noun="applicant"),
+        *_build_decision_actions(context, registration),
+        *build_document_actions(context, registration, owner_noun="applicant"),
     ]
     for action in actions:
         if await action.form.send(action.model, registration_id=registration.registration_id, **action.fields):
@@ -145,12 +145,19 @@ async def _detect_preview_type(context: RequestContext, uploaded: ListedDocument
     return await asyncio.to_thread(documents.detect_stored_type, context.site.settings.documents, uploaded.sha256)
 
 
-def _build_decision_actions(context: RequestContext) -> list[FormAction]:
+def _build_decision_actions(context: RequestContext, registration: ListedRegistration) -> list[FormAction]:
     """Return the actions that question, reject or authorize a registration."""
     email_hint = "This will be emailed to the applicant."
-    ask = Form(context, Text("question", "Your question", hint=email_hint, rows=3), name="ask", button="Send question")
+    questions = {
+        "the status": registration.state in registration_parts.DECIDED,
+        "the questions and answers": registration.questions,
+    }
+    details = {"the applicant’s information": registration.form}
+    evidence = {**questions, **details, "the documents": registration.documents}
+    question = Text("question", "Your question", hint=email_hint, rows=3)
+    ask = Form(context, question, name="ask", button="Send question", depends_on=questions)
     reason = Text("reason", "Reason", hint=f"{email_hint} A rejection cannot be undone.", rows=3)
-    reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True)
+    reject = Form(context, reason, name="reject", button="Reject registration", is_dangerous=True, depends_on=evidence)
     decision_message = ApprovalAdministratorDecided
     return [
         FormAction(
@@ -164,7 +171,7 @@ def _build_decision_actions(context: RequestContext) -> list[FormAction]:
         ),
         FormAction(
             # Some roles need the program manager's authorization before they can be approved.
-            Form(context, name="authorize"),
+            Form(context, name="authorize", depends_on=details),
             ApprovalAdminAuthorised,
             {},
             "Your authorization has been recorded. The registration can now be approved.",
@@ -173,7 +180,7 @@ def _build_decision_actions(context: RequestContext) -> list[FormAction]:
 
 
 def build_document_actions(
-    context: RequestContext, uploads: Iterable[ListedDocument], owner_noun: str
+    context: RequestContext, registration: ListedRegistration, owner_noun: str
 ) -> list[FormAction]:
     """Return the actions that accept each document or request a new one. ``owner_noun`` is "applicant" or "user"."""
     actions: list[FormAction] = []
@@ -184,10 +191,18 @@ def build_document_actions(
         is_multiple=True,
         errors={"missing": "Select at least one problem with the document."},
     )
-    for uploaded in uploads:
+    for uploaded in registration.documents:
         ids = {"document_id": uploaded.document_id}
-        accept = Form(context, name=f"accept-{uploaded.document_id}")
-        refuse = Form(context, problems, name=f"refuse-{uploaded.document_id}", button="Request replacement")
+        versions = [other for other in registration.documents if other.document == uploaded.document]
+        depends_on = {"the applicant’s information": registration.form, "the document": versions}
+        accept = Form(context, name=f"accept-{uploaded.document_id}", depends_on=depends_on)
+        refuse = Form(
+            context,
+            problems,
+            name=f"refuse-{uploaded.document_id}",
+            button="Request replacement",
+            depends_on=depends_on,
+        )
         actions += [
             FormAction(
                 accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document has been accepted."

@@ -111,7 +111,7 @@ async def patient_searches(context: RequestContext) -> Response:
         patient_ids = [person]
     if answer := await form.send(HistoryPatientAudited, patient_ids=patient_ids, before=_get_page_cursor(context)):
         # The result page posts all inputs but the named ones again, to choose a patient or to get the next page.
-        typed = dict(context.posted.without_secrets("_token", "_form", "_id", "_list", "_after", "person"))
+        typed = dict(context.posted.without_secrets("_token", "_form", "_id", "_text", "_list", "_after", "person"))
         return _render_audit(
             context, "Patient search audit", answer, asked=form.message_fields()["patient"], typed=typed
         )
@@ -143,9 +143,9 @@ def _build_audit_form(context: RequestContext, *fields: Field) -> Form:
             errors={"missing": "Enter the reason for this audit."},
         ),
         button="Run audit",
-        ignores_changes=True,
+        depends_on={},
         name="search",
-        initial={
+        suggested={
             "period.from_on": context.today - _DEFAULT_PERIOD,
             "period.to_on": context.today,
             "reason": f"Complaint {case}" if case else None,

@@ -27,9 +27,9 @@ async def choose_senders(context: RequestContext) -> Response:
         errors=errors,
     )
     # The first form adds a typed username. The other two are the buttons beside each listed sender.
-    login_form = Form(context, login_field, button="Authorize submitter", name="login", ignores_changes=True)
-    allow_form = Form(context, Hidden("sender"), name="allow", ignores_changes=True)
-    stop_form = Form(context, Hidden("sender"), name="stop", ignores_changes=True)
+    login_form = Form(context, login_field, button="Authorize submitter", name="login", depends_on={})
+    allow_form = Form(context, Hidden("sender"), name="allow", depends_on={})
+    stop_form = Form(context, Hidden("sender"), name="stop", depends_on={})
     for form in (login_form, allow_form, stop_form):
         if await form.send(DispenserSenderDecided, dispenser=pharmacy.number, is_allowed=form is not stop_form):
             sender = form.values["sender"]
@@ -61,14 +61,15 @@ async def sender_contact(context: RequestContext) -> Response:
         ("missing", "not_valid", "too_short"), "Enter a valid email address, such as name@example.org."
     )
     address = Text("contact_email", "Email address", type="email", errors=errors)
-    form = Form(context, address, button="Save contact", initial=dict(sender))
+    form = Form(context, address, button="Save contact", initial=dict(sender), depends_on={})
     if await form.send(DispenserSenderContactSet, sender=sender.sender):
         return context.redirect(
             "/admin/today",
             "The contact has been saved and will be used for this submitter’s future file status reports.",
         )
     # The button for removal posts a form without fields. A message without ``contact_email`` removes the address.
-    if await Form(context, name="remove").send(DispenserSenderContactSet, sender=sender.sender):
+    removal = Form(context, name="remove", depends_on={"the contact": sender.contact_email})
+    if await removal.send(DispenserSenderContactSet, sender=sender.sender):
         return context.redirect("/admin/today", "The contact has been removed.")
     return context.render(
         "dispensers/sender.html",

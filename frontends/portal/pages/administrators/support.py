@@ -4,6 +4,7 @@ A ``Step`` is one action on a ticket, with its message class and form. Despite i
 tickets of all states.
 """
 
+from collections.abc import Mapping
 from typing import Final
 
 from starlette.responses import Response
@@ -145,7 +146,15 @@ async def work_on_ticket(context: RequestContext) -> Response:
     ticket = await context.read_one(
         "open_tickets", ListedTicket, context.path["number"], acting="staff", earlier_steps=context.earlier_steps
     )
-    steps = Steps(context, _STEPS, ticket.next_acts)
+    replies = {"the requester’s replies": [step for step in ticket.steps if step.act == "reply_received"]}
+    depends_on: dict[str, Mapping[str, object]] = {
+        "resolved": replies,
+        "closed": replies,
+        "escalated": {"the escalation": ticket.escalated_to},
+        "recategorised": {"the priority": ticket.category},
+        "assigned": {"the assignee": ticket.assignee},
+    }
+    steps = Steps(context, _STEPS, ticket.next_acts, depends_on)
     # If a step's form was posted and took effect, this returns that step's confirmation text.
     if notice := await steps.send(ticket_id=ticket.ticket_id):
         return context.redirect(f"/admin/tickets/{ticket.number}", notice)

@@ -26,7 +26,6 @@ async def publish(context: RequestContext) -> Response:
     in_force = (await context.read_list("terms", state="in_force")).items
     versions = (await context.read_list("terms")).items
     latest = next((terms for terms in versions if isinstance(terms, ListedTerms) and not terms.canceled_at), None)
-    await context.note_shown("latest terms", latest)
     form = Form(
         context,
         Text(
@@ -44,7 +43,8 @@ async def publish(context: RequestContext) -> Response:
             is_sent=False,
         ),
         button="Publish terms",
-        initial={
+        depends_on={"the latest version": latest and latest.version},
+        suggested={
             "effective_on": context.today,
             "text": next((terms.text for terms in in_force if isinstance(terms, ListedTerms)), None),
         },

@@ -49,6 +49,7 @@ async def change_details(context: RequestContext) -> Response:
         *([replace(SPECIALTY, is_optional=not profile["specialty"])] if is_prescriber else ()),
         button="Save changes",
         initial=profile,
+        depends_on={},
     )
     # Send only the values that have changed.
     form.values = {name: value for name, value in form.values.items() if value != profile[name]}

@@ -143,7 +143,12 @@ async def work_on_case(context: RequestContext) -> Response:
         ]
         back = ("Complaints", "/admin/conduct")
         return context.render("message.html", "You cannot view this complaint", paragraphs=paragraphs, back=back)
-    steps = Steps(context, _STEPS, case.next_acts)
+    referrals = [step for step in case.steps if step.act == "referred"]
+    depends_on: dict[str, dict[str, object]] = {
+        "referred": {"the referrals": referrals},
+        "outcome_recorded": {"the notes and referrals": case.steps},
+    }
+    steps = Steps(context, _STEPS, case.next_acts, depends_on)
     # This sends the form of the step that was posted, if any, and returns the step's confirmation text if it took effect.
     if notice := await steps.send(case_id=case.case_id):
         return context.redirect(f"/admin/conduct/{case.reference}", notice)

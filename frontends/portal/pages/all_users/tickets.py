@@ -88,7 +88,7 @@ async def own_ticket(context: RequestContext) -> Response:
         Text("reply", "Your reply", rows=5, hint=_NO_PATIENTS),
         button="Send reply",
         errors={"ticket_closed": closed, "reopening_over": too_late},
-        ignores_changes=True,
+        depends_on={},
     )
     if await form.send(TicketReplyReceived, ticket_id=ticket.ticket_id):
         return context.redirect(

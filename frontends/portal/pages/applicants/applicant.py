@@ -43,7 +43,7 @@ def _render_step(
 async def show_status(context: RequestContext) -> Response:
     """Say what is done, what the applicant must do, and what we do."""
     registration = await _load_own_registration(context)
-    resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS)
+    resend_form = Form(context, name="again", errors=NEW_LINK_ERRORS, depends_on={})
     if await resend_form.send(RegistrationVerificationRequested, registration_id=registration.registration_id):
         return context.redirect(_build_status_path(registration), f"We sent a new link to {registration.email}.")
     role = parts.find_role(await parts.load_programme(context), registration.role)
@@ -104,7 +104,8 @@ async def own_document(context: RequestContext) -> Response:
 async def answer_question(context: RequestContext) -> Response:
     """Show the administrators' questions, and take the answer."""
     registration = await _load_own_registration(context)
-    form = Form(context, Text("answer", "Your response", rows=6), button="Submit response")
+    answer = Text("answer", "Your response", rows=6)
+    form = Form(context, answer, button="Submit response", depends_on={"our questions": registration.questions})
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(_build_status_path(registration), "Thank you. Your response has been received.")
     return _render_step(
@@ -116,7 +117,7 @@ async def answer_question(context: RequestContext) -> Response:
 async def name_supervisors(context: RequestContext) -> Response:
     """Show who was asked for approval, and ask more supervisors."""
     registration = await _load_own_registration(context)
-    form = Form(context, parts.SUPERVISORS_FIELD, button="Request approval")
+    form = Form(context, parts.SUPERVISORS_FIELD, button="Request approval", depends_on={})
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(
             _build_status_path(registration),
@@ -134,7 +135,10 @@ async def correct_details(context: RequestContext) -> Response:
     registration = await _load_own_registration(context)
     role = parts.find_role(await parts.load_programme(context), registration.role)
     initial = {f"applicant.{name}": value for name, value in registration.form}
-    form = Form(context, *parts.build_role_fields(role, registration.form), button="Save changes", initial=initial)
+    fields = parts.build_role_fields(role, registration.form)
+    form = Form(
+        context, *fields, button="Save changes", initial=initial, depends_on={"our questions": registration.questions}
+    )
     if await form.send(RegistrationInformationSupplied):
         return context.redirect(_build_status_path(registration), "Your changes have been saved.")
     lead = "To change your role or email address, withdraw this registration and register again."
@@ -148,7 +152,7 @@ async def correct_details(context: RequestContext) -> Response:
 async def withdraw(context: RequestContext) -> Response:
     """Withdraw the registration, after asking."""
     registration = await _load_own_registration(context)
-    form = Form(context, button="Withdraw my registration", is_dangerous=True)
+    form = Form(context, button="Withdraw my registration", is_dangerous=True, depends_on={})
     if await form.send(RegistrationWithdrawn):
         context.forget_session()
         return context.redirect(

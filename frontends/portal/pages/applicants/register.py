@@ -128,7 +128,7 @@ def _render_review(
     summary += answers(Applicant.model_construct(**detail_fields["applicant"]))
     summary += [("Supervisor", address) for address in detail_fields.get("supervisors", ())]
     # The page carries the previous step's inputs in hidden fields. Passwords and the inputs named here are left out.
-    carried_inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "terms", "agreed"))
+    carried_inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "_text", "terms", "agreed"))
     return context.render(
         "registration/review.html",
         "Review your registration",

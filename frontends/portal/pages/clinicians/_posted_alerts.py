@@ -100,7 +100,7 @@ async def posted_alerts(context: RequestContext) -> Response:
 async def withdraw_alert(context: RequestContext) -> Response:
     """Withdraw an alert, after asking."""
     access = _get_access(context)
-    form = Form(context, button="Withdraw alert", is_dangerous=True)
+    form = Form(context, button="Withdraw alert", is_dangerous=True, depends_on={})
     if await form.send(PatientAlertWithdrawn, alert_id=context.path["id"], acting=access.withdraws_as):
         return context.redirect(
             "/alerts/posted", "The alert has been withdrawn. Administrators can still see it, marked as withdrawn."

@@ -70,8 +70,8 @@ async def show_roster(context: RequestContext) -> Response:
         return context.render("delegates/supervisors.html", "Supervisors", supervisors=links)
     approved = [link for link in links if link.state == "approved"]
     addresses = [link.delegate.email for link in approved]
-    await context.note_shown("delegates", addresses)
-    form = Form(context, button="Confirm delegates", errors={"not_on_roster": OUTDATED, "incomplete": OUTDATED})
+    errors = {"not_on_roster": OUTDATED, "incomplete": OUTDATED}
+    form = Form(context, button="Confirm delegates", errors=errors, depends_on={"your delegates": addresses})
     if await form.send(DelegateConfirmed, delegates=addresses):
         return context.redirect(
             "/delegates", "Your delegate list has been confirmed. We will email you when your next confirmation is due."
@@ -143,11 +143,11 @@ async def decide_link(context: RequestContext) -> Response:
         raise HTTPException(404)
     if not isinstance(link, DelegateLink) or link.state != "asked":
         return context.render("delegates/decided.html", "No action needed", link=link, back=_BACK)
-    await context.note_shown("delegate request", link)
     question = Choice(
         "decision", "Does this person work for you?", options={"approve": "Yes, approve", "refuse": "No, decline"}
     )
-    form = Form(context, question, _REASON, button="Submit decision")
+    depends_on = {"the request": (link.delegate, link.delegate_role, link.delegate_employer)}
+    form = Form(context, question, _REASON, button="Submit decision", depends_on=depends_on)
     if link.registration:  # The delegate is still an applicant, without an account.
         answer = await form.send(ApprovalSupervisorDecided, registration_id=reference)
     else:

@@ -78,9 +78,8 @@ async def request_role(context: RequestContext) -> Response:
     registration = await _load_registration(context)
     identity = registration.form.model_dump(include=set(_IDENTITY_FIELDS), exclude_none=True)
     questions = _build_questions(role, identity, is_delegate="delegate" in context.user.rights)
-    form = Form(
-        context, *questions, button="Submit request", initial=_build_initial_values(account, registration, role)
-    )
+    initial = _build_initial_values(account, registration, role)
+    form = Form(context, *questions, button="Submit request", initial=initial, depends_on={})
     # The inputs are named ``applicant.*``, so this is the new registration form: the answers and the unchanged identity.
     applicant = form.message_fields().get("applicant", {}) | identity
     if await form.send(AccountRoleRequested, change_id=context.new_id(), role=role.name, applicant=applicant):
@@ -161,7 +160,7 @@ async def request_dea_number(context: RequestContext) -> Response:
 async def own_requests(context: RequestContext) -> Response:
     """Show what waits for a decision. Take the documents for a new role, or withdraw a request."""
     requests = (await context.read_one("account", ListedAccount)).requests or ()
-    withdrawal = Form(context, Hidden("change_id"), name="withdraw")
+    withdrawal = Form(context, Hidden("change_id"), name="withdraw", depends_on={})
     if await withdrawal.send(AccountChangeWithdrawn):
         return context.redirect("/account", "The change request has been canceled.")
     upload = None

@@ -169,7 +169,9 @@ async def _build_form(context: RequestContext, mode: _Mode, pharmacies: Sequence
     is_submitted = submitted.get("_form") == "form"
     answers = dict(submitted.texts) if is_submitted else await _load_initial_answers(context, mode, pharmacies)
     parts = _list_questions(mode, pharmacies, answers)
-    form = Form(context, *map(_exclude_from_message, parts), button=mode.button, is_dangerous=mode is _VOID)
+    form = Form(
+        context, *map(_exclude_from_message, parts), button=mode.button, is_dangerous=mode is _VOID, depends_on={}
+    )
     if not is_submitted:
         form.typed = ImmutableMultiDict(answers)  # The text that the inputs display.
     return form
@@ -305,7 +307,7 @@ async def _look_up_drug_name(context: RequestContext, ndc: str | None) -> str:
 
 def _collect_inputs(context: RequestContext, form: Form) -> dict[str, str]:
     """Return the posted inputs and the key values that a correction kept, for a button that prefills another form."""
-    inputs = dict(context.posted.without_secrets("_token", "_form", "_id"))
+    inputs = dict(context.posted.without_secrets("_token", "_form", "_id", "_text"))
     for name in KEY_FIELDS:
         if value := form.values.get(name):
             inputs.update(form.fields[name].inputs(value))

@@ -39,10 +39,10 @@ class MissingDaysForm(Form):
             days,
             *parts,
             button="Submit zero report",
-            initial={"days": list(self._periods)},
+            suggested={"days": list(self._periods)},
             errors={"zero_report_refused": _DAYS_CHANGED},
             is_dangerous=True,
-            ignores_changes=True,  # A refusal would check the periods again that the user has cleared.
+            depends_on={},
         )
         # A period that has grown or shrunk has another value, so its checkbox would be ignored without a word.
         if self.is_posted and not self._periods.keys() >= set(context.posted.texts.getlist("days")):

@@ -141,7 +141,8 @@ def _build_zero_report_form(context: RequestContext, pharmacies: Sequence[OwnPha
         # The box must be checked, but ``is_sent=False`` leaves its value out of the message.
         Checkbox("is_confirmed", "No reportable prescriptions were dispensed during this period", is_sent=False),
         button="Submit zero report",
-        initial={"dispenser": next(iter(options))} if len(options) == 1 else {},
+        suggested={"dispenser": next(iter(options))} if len(options) == 1 else {},
+        depends_on={},
     )
 
 
