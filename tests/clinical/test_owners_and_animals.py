@@ -41,3 +41,14 @@ async def test_a_file_gets_a_warning_for_a_veterinarians_human_patient(clinic, f
     record = fill(f"V{clinic.no}", PRE02=clinic._dea(1), PAT07=clinic.patient["last_name"], **fields)
     outcome = await clinic.office.send(DispensationFileSubmitted(body=asap(record)), sender=f"vet{clinic.no}")
     assert ("is a veterinarian" in str(outcome.result)) == is_warned
+
+
+@pytest.mark.parametrize(("other_name", "is_possible_match"), [("MAX", True), ("BELLA", False)])
+async def test_an_animal_may_also_be_on_file_under_its_own_birth_date(clinic, other_name, is_possible_match):
+    await clinic.fill(p.CLONAZEPAM_1, 30, 30, -5, patient={"species": "02", "animal_name": "MAX"})
+    other = {"species": "02", "animal_name": other_name, "date_of_birth": "2019-03-04"}
+    await clinic.fill(p.CLONAZEPAM_1, 30, 30, -2, patient=other)
+    await clinic.ask()
+    owner = (clinic.patient[name] for name in ("first_name", "last_name", "date_of_birth"))
+    report = (await clinic.office.ask(await clinic._account(), *owner, animal=Animal(name="Max"))).report
+    assert (len(report.fills), "Possible match" in report_summary(report)) == (1, is_possible_match)
