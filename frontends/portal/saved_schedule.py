@@ -19,6 +19,12 @@ SKIPPED: Final = "skipped"
 """The outcome of a row that the user has passed over."""
 WARNED: Final = "warned"
 """The outcome of a row whose report has a current warning."""
+CAUTIONED: Final = "cautioned"
+"""The outcome of a row whose report has a caution, but no current warning."""
+MAY_HAVE_FILLS: Final = "may-have-fills"
+"""The outcome of a row whose patient was not found, but may have fills that could not be searched."""
+REQUEST_STATES: Final = {WARNED: "complete", CAUTIONED: "complete", MAY_HAVE_FILLS: "no-data"}
+"""The state of the request behind each outcome that says more than that state."""
 NOT_MY_SUPERVISOR: Final = "-"
 """Stands in place of a supervisor's ID for a provider whose rows are not searched."""
 
@@ -132,9 +138,9 @@ class Schedule(BaseModel):
         return self.text.splitlines()[row.line - 1]
 
 
-def _rank_outcome(outcome: str | None) -> tuple[bool, bool, bool]:
-    """Return a sort key that gives this order: no outcome, a skip, a search, and a search with a warning."""
-    return outcome is not None, outcome != SKIPPED, outcome == WARNED
+def _rank_outcome(outcome: str | None) -> tuple[bool, ...]:
+    """Return a sort key that gives this order: no outcome, a skip, a search, one with a caution, and one with a warning."""
+    return outcome is not None, outcome != SKIPPED, outcome in REQUEST_STATES, outcome == WARNED
 
 
 async def load_schedule(context: RequestContext) -> Schedule | None:

@@ -1,13 +1,16 @@
 """A pasted schedule asks about what is unclear, earns its reviews, and keeps the user's place."""
 
+import re
 from datetime import timedelta
 
 import pytest
 
 from messages.delegate import DelegateLinked
+from messages.dispensation import DispensationFileSubmitted
 from tests.helpers.records import OPIOID, know_drugs
 from tests.portal.patients import fills
 from tests.portal.people import DELEGATE
+from tests.portal.pharmacies import pharmacy
 
 pytestmark = pytest.mark.long
 
@@ -257,6 +260,19 @@ async def test_only_a_patient_with_a_current_warning_is_tagged(portal):
     await (await browser.press("Next patient")).open("/schedule")
     assert browser.text.count("Current warning") == browser.text.count("Report generated") == 1
     assert browser.text.index("Current warning") < browser.text.index("Vogel")
+
+
+async def test_a_caution_is_tagged_with_and_without_a_report(portal):
+    doctor = await portal.person()
+    await fills(portal, doctor, "Kim", "Vogel", (5,), patient={"date_of_birth": "1950-01-02"}, product_id="99999000001")
+    own = await pharmacy(portal, submitters=("test",))
+    rejected = own.record("7", PAT07="Rivera", PAT08="Ana", PAT18="19710309", DSP09="none")
+    await portal.site.publisher.ask(DispensationFileSubmitted(body=own.file("T1", rejected)[1]))
+    await portal.catch_up()
+    text = "Patient\tDOB\nVogel, Kim\t1/2/1950\nRivera, Ana\t3/9/1971\nNobody, Lee\t5/6/1960"
+    browser = await (await paste(portal, doctor, text)).press(START, CONFIRMED)
+    await (await (await browser.press("Next patient")).press("Next patient")).open("/schedule")
+    assert re.search("Vogel.*Report has a caution.*Rivera.*may have fills.*Nobody.*No matching patient", browser.text)
 
 
 @pytest.mark.parametrize("label", ["Pat Name", "Resident Name"])

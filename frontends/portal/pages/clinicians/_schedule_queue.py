@@ -6,10 +6,10 @@ from urllib.parse import urlencode
 from frontends.patient_report.wording import readable
 from frontends.portal.pages.clinicians._next_step import NextStep
 from frontends.portal.request_context import RequestContext
-from frontends.portal.saved_schedule import SKIPPED, WARNED, Schedule, load_schedule, save_schedule
+from frontends.portal.saved_schedule import REQUEST_STATES, SKIPPED, Schedule, load_schedule, save_schedule
 
 
-async def continue_schedule_in_url(context: RequestContext, outcome: str) -> NextStep | None:
+async def continue_schedule_in_url(context: RequestContext, outcome: str, *, is_request_state: bool) -> NextStep | None:
     """Return the step after the row that the URL names, or None if its list is no longer being worked through."""
     parameters = context.request.query_params
     schedule = await load_schedule(context)
@@ -19,18 +19,17 @@ async def continue_schedule_in_url(context: RequestContext, outcome: str) -> Nex
     if row is None:
         return None
     # A row has no outcome if it was corrected or given another supervisor after this search.
-    does_search_count = schedule.outcomes.get(row.line) not in (None, SKIPPED)
-    if does_search_count:
-        return await continue_schedule(context, schedule, row.line, outcome)
-    return find_schedule_step(schedule, after_line=row.line, query=context.request.url.query)
+    recorded = schedule.outcomes.get(row.line)
+    if recorded is None or recorded == SKIPPED:
+        return find_schedule_step(schedule, after_line=row.line, query=context.request.url.query)
+    # A request's page knows only its state, and not whether the reply had a warning or a caution.
+    is_unchanged = is_request_state and REQUEST_STATES.get(recorded) == outcome
+    return await continue_schedule(context, schedule, row.line, recorded if is_unchanged else outcome)
 
 
 async def continue_schedule(context: RequestContext, schedule: Schedule, line: int, outcome: str) -> NextStep:
     """Record the outcome of the search for one line, and return the patient after it."""
-    # A request's page knows only that the report is complete, and not that it has a warning.
-    would_hide_warning = outcome == "complete" and schedule.outcomes.get(line) == WARNED
-    if not would_hide_warning:
-        schedule.outcomes[line] = outcome
+    schedule.outcomes[line] = outcome
     schedule.last_line = line
     await save_schedule(context, schedule)
     query = urlencode({"queue": "schedule", "list": schedule.list_id, "line": line})

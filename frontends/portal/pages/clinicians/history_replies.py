@@ -16,7 +16,7 @@ from frontends.portal import activity_view, cached_pages
 from frontends.portal.pages.clinicians._next_step import NextStep
 from frontends.portal.request_context import RequestContext, parse_result
 from frontends.portal.routing import Audience
-from frontends.portal.saved_schedule import WARNED
+from frontends.portal.saved_schedule import CAUTIONED, MAY_HAVE_FILLS, WARNED
 from frontends.server_common.guard import policy_with_style
 from handlers.patients.names import letters_of
 from messages.answer import Answer
@@ -41,12 +41,17 @@ def read_outcome(answer: Answer) -> str:
 
 
 def read_queue_outcome(answer: Answer) -> str:
-    """Return the outcome that a list of patients shows for a search. It tells a report with a current warning apart."""
+    """Return the outcome that a list of patients shows for a search. It tells a reply with a warning or a caution apart."""
     outcome = read_outcome(answer)
-    report = parse_result(answer, HistoryAnswer).report if outcome == "complete" else None
-    if report and any(is_current_warning(indicator, report) for indicator in report.indicators or ()):
+    if outcome not in ("complete", "no-data"):
+        return outcome
+    result = parse_result(answer, HistoryAnswer)
+    report = result.report
+    if report is None:
+        return MAY_HAVE_FILLS if result.cautions or result.complete_to else outcome
+    if any(is_current_warning(indicator, report) for indicator in report.indicators or ()):
         return WARNED
-    return outcome
+    return CAUTIONED if gaps.list_cautions(report, result.persons) else outcome
 
 
 def show_answer(

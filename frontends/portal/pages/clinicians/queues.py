@@ -2,7 +2,7 @@
 
 A search can lead to further pages, such as a choice of patients. Their URLs name the queue, but never a patient, so the
 place in a list is encrypted. Only the next patient's name is loaded, because loading a report would count as a
-review. An ``outcome`` is that of a search, such as "complete", or else ``SKIPPED`` or ``WARNED``.
+review. An ``outcome`` is that of a search, such as "complete", or else one from ``saved_schedule``.
 """
 
 from dataclasses import replace
@@ -67,14 +67,14 @@ def build_row_values(patient: ListedPatient, cursor: str | None = None) -> dict[
     }
 
 
-async def continue_queue(context: RequestContext, outcome: str) -> NextStep | None:
-    """Return the next step of the queue that the URL names, if any. ``outcome`` is that of the current search."""
+async def continue_queue(context: RequestContext, outcome: str, *, is_request_state: bool = False) -> NextStep | None:
+    """Return the next step of the queue that the URL names, if any. ``outcome`` is the current search's, or its stored state."""
     parameters = context.request.query_params
     queue = parameters.get("queue", "")
     if queue in LIST_NAMES and "reviews" in context.user.rights:
         return await continue_list(context, queue, parameters.get("for") or None, outcome, read_place(context))
     if queue == "schedule":
-        return await continue_schedule_in_url(context, outcome)
+        return await continue_schedule_in_url(context, outcome, is_request_state=is_request_state)
     return None
 
 

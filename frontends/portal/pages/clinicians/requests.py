@@ -142,7 +142,8 @@ async def show_request(context: RequestContext) -> Response:
     )
     if answer is None:
         _preselect_next_namesake(context, request, forms.choose)
-        return _render_request(context, request, forms, next_step=await continue_queue(context, request.state))
+        next_step = await continue_queue(context, request.state, is_request_state=True)
+        return _render_request(context, request, forms, next_step)
     next_step = await continue_queue(context, read_queue_outcome(answer))
     if next_step and forms.choose.is_posted:
         next_step = await offer_namesake(context, next_step, request, chosen=forms.choose.values["persons"])

@@ -27,7 +27,16 @@ from frontends.portal.pages.clinicians.requests import REQUEST_STATE_TAGS
 from frontends.portal.pasted_patients import PastedRow
 from frontends.portal.request_context import RequestContext, parse_result
 from frontends.portal.routing import page
-from frontends.portal.saved_schedule import SKIPPED, WARNED, Schedule, delete_schedule, load_schedule, save_schedule
+from frontends.portal.saved_schedule import (
+    CAUTIONED,
+    MAY_HAVE_FILLS,
+    SKIPPED,
+    WARNED,
+    Schedule,
+    delete_schedule,
+    load_schedule,
+    save_schedule,
+)
 from messages.history import HistoryRequested
 from messages.results import SealedResult
 from messages.values.date_display import format_time
@@ -37,6 +46,12 @@ _NO_LINES: Final = "0"
 """What the start form offers if every row was searched. The field must have a value, and lines count from 1."""
 _ROW_REFUSALS: Final = ("no_name", "not_a_birth_date")
 """The refusals after which trying the same row again is of no use."""
+_OUTCOME_TAGS: Final = REQUEST_STATE_TAGS | {
+    SKIPPED: ("Skipped", ""),
+    WARNED: ("Current warning", "act"),
+    CAUTIONED: ("Report has a caution", "look"),
+    MAY_HAVE_FILLS: ("Not found, but may have fills", "look"),
+}
 
 
 @dataclass(frozen=True, slots=True)
@@ -180,7 +195,7 @@ def _render_patients(
         next_step=find_schedule_step(schedule, after_line=schedule.last_line),
         continue_at=_describe_pause_end(context, schedule),
         supervisors=supervisors,
-        states=REQUEST_STATE_TAGS | {SKIPPED: ("Skipped", ""), WARNED: ("Current warning", "act")},
+        states=_OUTCOME_TAGS,
         readable=readable,
     )
 

@@ -5,7 +5,7 @@ from datetime import date
 import pytest
 
 from frontends.portal.pasted_patients import read_pasted_patients
-from frontends.portal.saved_schedule import SKIPPED, WARNED, Schedule
+from frontends.portal.saved_schedule import CAUTIONED, SKIPPED, WARNED, Schedule
 
 TEXT = "Rivera, Ana, 03/09/1971\nRivera, Anna, 03/09/1971"
 
@@ -17,6 +17,8 @@ TEXT = "Rivera, Ana, 03/09/1971\nRivera, Anna, 03/09/1971"
         ({1: SKIPPED}, SKIPPED),
         ({1: "no-data", 2: SKIPPED}, "no-data"),
         ({1: WARNED, 2: "complete"}, WARNED),
+        ({1: CAUTIONED, 2: "complete"}, CAUTIONED),
+        ({1: WARNED, 2: CAUTIONED}, WARNED),
     ],
 )
 def test_rows_that_a_correction_made_equal_keep_the_more_important_outcome(outcomes, kept):
