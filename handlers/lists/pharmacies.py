@@ -8,7 +8,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.days.coverage import find_last_day_before, find_missing_periods
 from handlers.dispensing.days.deadlines import (
     find_deadline,
-    find_next_due_submission,
+    find_next_deadline,
     find_overdue_periods,
     find_unprocessed_day,
     load_postponed_periods,
@@ -71,9 +71,6 @@ async def _describe_pharmacy(
     has_reported: bool,
 ) -> OwnPharmacy:
     policy = context.policy
-    due_on = None
-    if next_submission := find_next_due_submission(status, context.today, policy):
-        _first_unreported_day, due_on = next_submission
     reported = _find_reported_days(status, policy)
     is_single = bool(context.message.only)
     return OwnPharmacy(
@@ -84,7 +81,7 @@ async def _describe_pharmacy(
         report_days=policy.veterinarian_report_days if pharmacy.kind == "veterinarian" else None,
         reported_to=reported.without_gap_to if has_reported else None,
         resumed_to=reported.resumed_to,
-        due_on=due_on,
+        due_on=find_next_deadline(status, context.today, policy),
         held_submissions=held_times or None,
         zero_report_days=await describe_zero_days(context, status) if is_single else None,
     )

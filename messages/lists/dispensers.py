@@ -65,11 +65,12 @@ class ZeroReportDays(Shown):
     """A dispenser's missing days through yesterday (rule 42).
 
     A zero report can have the ``coverable`` ones in its ``missing_periods``. The ``held`` ones have rejected, waiting or
-    awaited records.
+    awaited records. ``overdue_to`` is the last missing day whose deadline has passed. The fills of later days may still come.
     """
 
     coverable: tuple[ListedDays, ...]
     held: tuple[ListedDays, ...]
+    overdue_to: Day | None = None
 
 
 class ListedDispenser(Shown):

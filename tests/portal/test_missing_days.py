@@ -1,6 +1,7 @@
 """A pharmacy sees its skipped days and failed files, and an administrator resolves them."""
 
 import re
+from calendar import THURSDAY
 from datetime import timedelta
 
 import pytest
@@ -177,3 +178,15 @@ async def test_a_pharmacy_whose_days_are_postponed_is_not_shown_as_up_to_date(po
     page = await (await portal.browser(await portal.person("Admin"))).open(f"/admin/pharmacies/{own.dea}")
     assert ("Waiting for processing" in page.text, "Up to date" in page.text) == (True, False)
     assert re.search(r"Data is missing for \w+ \d+, \d{4}.*, but it may be in a submission", page.text)
+
+
+async def test_a_day_that_is_not_overdue_yet_is_offered_but_not_checked(portal):
+    contact = await portal.person("Pharmacist")
+    own = await pharmacy(portal, submitters=("test", "portal"), email=contact.email)
+    portal.clock.later(days=14 + (THURSDAY - portal.today.weekday()) % 7)
+    browser = await (await portal.browser(contact)).open(f"/reports/zero/{own.dea}")
+    assert "Not overdue yet" in browser.text
+    await browser.press("Submit zero report", {"No reportable prescriptions were dispensed": True})
+    assert "is missing data" not in browser.text
+    tuesday = portal.today - timedelta(days=2)
+    assert await rows(portal.store, "SELECT max(period_to) FROM zero_reports") == [(str(tuesday),)]

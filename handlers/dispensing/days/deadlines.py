@@ -244,13 +244,17 @@ def find_postponed_days(
     return [MissingPeriod(days) for days in days_by_period if days]
 
 
-def find_next_due_submission(dispenser: DispenserHistory, today: date, policy: Policy) -> tuple[date, date] | None:
-    """Return the first day that is owed after the last reported day, and its deadline, or None if no submission is due."""
+def find_next_deadline(dispenser: DispenserHistory, today: date, policy: Policy) -> date | None:
+    """Return the earliest deadline that has not passed, or else the earliest that has. Return None if no submission is due."""
     if today < policy.first_day or _is_exempt(dispenser, today):
         return None
     through = due_on(dispenser.kind, today, policy) + _LOOKAHEAD
-    missing = find_missing_periods(dispenser, through, policy, excused=[(date.min, dispenser.covered_to)])
-    return (missing[0].days[0], find_deadline(dispenser, missing[0], policy)) if missing else None
+    periods = find_missing_periods(dispenser, through, policy)
+    if dispenser.kind == "veterinarian":  # Its days are due by the week, not one by one.
+        deadlines = [find_deadline(dispenser, missing, policy) for missing in periods]
+    else:
+        deadlines = [_compute_due_on(dispenser, day, policy) for missing in periods for day in missing.days]
+    return min(deadlines, key=lambda deadline: (deadline < today, deadline), default=None)
 
 
 def _is_exempt(dispenser: DispenserHistory, day: date) -> bool:

@@ -11,7 +11,7 @@ from itertools import groupby
 
 from handlers.context import Context
 from handlers.dispensing.days.coverage import MissingPeriod, find_missing_periods, is_within, iter_days
-from handlers.dispensing.days.deadlines import load_postponed_periods
+from handlers.dispensing.days.deadlines import find_overdue_periods, load_postponed_periods
 from handlers.outcomes import Refuse
 from handlers.program.dates import clip_periods
 from handlers.secrets.held_messages import load_held_submissions
@@ -67,7 +67,9 @@ async def describe_zero_days(context: Context, history: DispenserHistory) -> Zer
     yesterday = context.today - timedelta(days=1)
     days = await find_zero_days(context, history, yesterday, also_held=dead_letter_periods)
     newest = days.coverable[-dispenser_messages.ZERO_PERIODS_MAX :]
-    return ZeroReportDays(coverable=_list_days(newest), held=_list_days(days.held))
+    overdue = find_overdue_periods(history, context.today, context.policy)
+    overdue_to = overdue[-1].days[-1] if overdue else None
+    return ZeroReportDays(coverable=_list_days(newest), held=_list_days(days.held), overdue_to=overdue_to)
 
 
 async def _load_dead_letter_periods(context: Context, history: DispenserHistory) -> Sequence[Period]:

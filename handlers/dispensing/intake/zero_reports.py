@@ -7,6 +7,7 @@ from zlib import crc32
 from handlers.context import HandlerContext
 from handlers.dispensing.checks.parsing import ParsedSubmission, build_check_rules
 from handlers.dispensing.days.coverage import find_missing_periods
+from handlers.dispensing.days.pickup import has_sale
 from handlers.dispensing.days.zero_days import find_zero_days
 from handlers.dispensing.intake.contacts import load_own_pharmacies, refuse_other_pharmacies
 from handlers.dispensing.intake.submissions import defer_until_registered, store_submission
@@ -63,7 +64,7 @@ async def _choose_periods(context: _Context, dispenser: Dispenser) -> list[Perio
     if message.missing_periods:
         days = await find_zero_days(context, history, through=context.received_on)
         return days.confirm(message.missing_periods)
-    if refusal := await _find_obstacle(context, history):
+    if refusal := await _find_obstacle(context, dispenser, history):
         remaining_periods = [] if has_list else await _find_coverable_periods(context, history)
         if not remaining_periods:
             raise refusal
@@ -77,7 +78,7 @@ async def _find_coverable_periods(context: _Context, history: DispenserHistory) 
     return clip_periods(days.coverable, context.message.from_on, context.message.to_on)
 
 
-async def _find_obstacle(context: _Context, history: DispenserHistory) -> Refuse | None:
+async def _find_obstacle(context: _Context, dispenser: Dispenser, history: DispenserHistory) -> Refuse | None:
     """Return why a zero report cannot be true for its whole period, or None."""
     from_on, to_on = context.message.from_on, context.message.to_on
     # A file without readable records may have been a zero report itself, which the form may replace.
@@ -88,7 +89,7 @@ async def _find_obstacle(context: _Context, history: DispenserHistory) -> Refuse
             f"A prescription that you submitted for {format_date(day)} was rejected. "
             "Please correct it, or mark it as not dispensed first."
         )
-    elif day := await _find_day_filled(context, history) or await _find_day_sold(context, history):
+    elif day := await _find_day_filled(context, history) or await _find_day_sold(context, dispenser):
         text = (
             f"You reported a prescription filled or sold on {format_date(day)}. "
             "Please choose dates on which nothing reportable was dispensed."
@@ -109,12 +110,12 @@ async def _find_day_filled(context: _Context, history: DispenserHistory) -> date
     return None if any(filled_on in missing.days for missing in missing_periods) else filled_on
 
 
-async def _find_day_sold(context: _Context, history: DispenserHistory) -> date | None:
-    """Return the zero report's last day that records have reported, for example by a sale, unless one of them was voided."""
-    tx, key = context.tx, history.dispenser
+async def _find_day_sold(context: _Context, dispenser: Dispenser) -> date | None:
+    """Return the zero report's last day that records have reported, for example by a sale, unless all of them were voided."""
+    tx, key = context.tx, dispenser.dispenser
     fills = await reported_days.load_fills(tx, [(key, context.message.from_on, context.message.to_on)])
     for day in sorted(fills[key], reverse=True):
-        if not await reported_days.has_voided_record(tx, key, day):
+        if await dispensations.last_filled_on(tx, key, day, day) or await has_sale(tx, dispenser, day):
             return day
     return None
 

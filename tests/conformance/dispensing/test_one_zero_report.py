@@ -160,3 +160,28 @@ def test_an_administrator_names_either_errors_or_days(fields):
 def test_confirmed_days_must_lie_within_the_period():
     with pytest.raises(ValidationError, match="must lie between"):
         form(4, 23, missing_periods=to_days(MISSING))
+
+
+@pytest.mark.parametrize("has_other_sale", [False, True])
+async def test_the_date_sold_of_a_voided_fill_does_not_prevent_a_zero_report(month, has_other_sale):
+    other_sales = [fill(19, number="OTHER", DSP17="20260622")] if has_other_sale else []
+    await month.send_file(23, fill(19, DSP17="20260622"), *other_sales)
+    await month.send_file(24, fill(19, status="02", DSP17="20260622"))
+    assert isinstance(await month.send(form(22, 22)), Done) != has_other_sale
+
+
+@pytest.mark.parametrize(
+    ("reported_days", "today", "due_on", "overdue_to"),
+    [
+        ((22, 26), 26, 26, 24),  # Thursday is skipped, and due today.
+        ((22, 23, 24, 25, 26), 26, 30, None),
+        ((22, 23, 24), 26, 26, None),
+        ((22,), 26, 26, 24),
+    ],
+)
+async def test_the_next_deadline_is_the_earliest_that_has_not_passed(store, reported_days, today, due_on, overdue_to):
+    month = await ReportingMonth.begin(store)
+    await month.send_zero_report(22, 1, 21)
+    await month.send_file(today, *map(fill, reported_days))
+    (own,) = await month.read_list("pharmacies", address=CONTACT, only=DEA)
+    assert (own.due_on, own.zero_report_days.overdue_to) == (june(due_on), overdue_to and june(overdue_to))

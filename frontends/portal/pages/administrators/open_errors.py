@@ -4,6 +4,7 @@ The field named "errors" has the open errors that are selected.
 """
 
 from collections.abc import Sequence
+from datetime import date
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
@@ -53,7 +54,8 @@ async def nothing_dispensed(context: RequestContext) -> Response:
         rows=3,
         errors={"missing": "Enter who confirmed that nothing was dispensed."},
     )
-    form = MissingDaysForm(context, list_periods(days.coverable), reason)
+    named_to = max(days.overdue_to or date.min, pharmacy.covered_to)  # The pharmacy's page names all gaps.
+    form = MissingDaysForm(context, list_periods(days.coverable), reason, checked_to=named_to)
     fields = {"dispenser": pharmacy.number, "missing_periods": form.list_chosen(), "nothing_dispensed": True}
     if await form.send(DispenserErrorsClosed, **fields):
         return context.redirect(pharmacy_path, "The zero report has been recorded for the days you selected.")

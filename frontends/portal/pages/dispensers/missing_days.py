@@ -1,7 +1,7 @@
 """Let a user confirm the missing days that one zero report covers. Pharmacies and administrators share this form."""
 
 from collections.abc import Sequence
-from datetime import date
+from datetime import date, timedelta
 from typing import Any, Final
 
 from starlette.responses import Response
@@ -20,16 +20,22 @@ _DAYS_CHANGED: Final = "The missing days have changed since you opened this page
 
 
 class MissingDaysForm(Form):
-    """A checkbox for each missing period, all checked at first, followed by other fields."""
+    """A checkbox for each missing period, followed by other fields. The days through ``checked_to`` are checked at first."""
 
-    def __init__(self, context: RequestContext, periods: Sequence[tuple[date, date]], *parts: Field) -> None:
-        self._periods = {f"{first_day} {last_day}": (first_day, last_day) for first_day, last_day in periods}
+    def __init__(
+        self, context: RequestContext, periods: Sequence[tuple[date, date]], *parts: Field, checked_to: date | None
+    ) -> None:
+        checked_to = checked_to or date.min
+        checked = clip_periods(periods, date.min, checked_to)
+        later = clip_periods(periods, checked_to + timedelta(days=1), date.max)
+        self._periods = {f"{first_day} {last_day}": (first_day, last_day) for first_day, last_day in (*checked, *later)}
         days = Choice(
             "days",
             "Dates with no dispensing",
             hint="Clear any date or period in which a reportable prescription was dispensed. It will stay missing. To leave "
             "out only one day of a period, return to this page after that day’s prescriptions have been submitted.",
             options={value: describe_periods([period]) for value, period in self._periods.items()},
+            hints=dict.fromkeys(list(self._periods)[len(checked) :], "Not overdue yet"),
             is_multiple=True,
             is_sent=False,
             errors={"missing": "Select the dates that the zero report covers."},
@@ -39,7 +45,7 @@ class MissingDaysForm(Form):
             days,
             *parts,
             button="Submit zero report",
-            suggested={"days": list(self._periods)},
+            suggested={"days": list(self._periods)[: len(checked)]},
             errors={"zero_report_refused": _DAYS_CHANGED},
             is_dangerous=True,
             depends_on={},
@@ -69,7 +75,8 @@ async def report_missing_days(context: RequestContext) -> Response:
     entered_period = _read_period(context)
     periods = list_periods(pharmacy.zero_report_days.coverable, *entered_period)
     is_confirmed = Checkbox("is_confirmed", "No reportable prescriptions were dispensed on these dates", is_sent=False)
-    form = MissingDaysForm(context, periods, is_confirmed)
+    checked_to = context.today if entered_period else pharmacy.zero_report_days.overdue_to
+    form = MissingDaysForm(context, periods, is_confirmed, checked_to=checked_to)
     if chosen := form.list_chosen():
         period = {"from_on": chosen[0]["from_on"], "to_on": chosen[-1]["to_on"]}
         if await form.send(DispensationZeroReported, dispenser=pharmacy.dispenser, missing_periods=chosen, **period):
