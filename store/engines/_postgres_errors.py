@@ -67,6 +67,7 @@ _REASONS = (
     ),
     (asyncpg.DiskFullError, "has no space left on its disk"),
     (asyncpg.LockNotAvailableError, "is running, but another session has locked the required rows"),
+    (asyncpg.TransactionRollbackError, "is running, but two transactions conflicted, so this one must be repeated"),
     (
         asyncpg.ObjectNotInPrerequisiteStateError,
         "is running, but the database is not accepting connections or does not allow this change",

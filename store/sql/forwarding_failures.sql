@@ -13,10 +13,10 @@ FROM forwarding_failures f
 WHERE f.failed_at > :since AND (
     (SELECT 1 FROM accounts WHERE email_key = f.address_key AND state IN ('active', 'suspended') LIMIT 1) IS NOT NULL
     OR (
-        NOT EXISTS (SELECT 1 FROM accounts AS closed WHERE closed.email_key = f.address_key)
+        (SELECT 1 FROM accounts AS closed WHERE closed.email_key = f.address_key LIMIT 1) IS NULL
         AND (SELECT no FROM outbox WHERE name = 'account.email_changed' AND lower(destination) = f.address_key LIMIT 1) IS NULL
     )
-    OR EXISTS (SELECT 1 FROM dispensers WHERE lower(contact_email) = lower(f.address_key))
-    OR EXISTS (SELECT 1 FROM further_contacts WHERE further_contacts.address_key = f.address_key)
+    OR (SELECT 1 FROM dispensers WHERE lower(contact_email) = lower(f.address_key) LIMIT 1) IS NOT NULL
+    OR (SELECT 1 FROM further_contacts WHERE further_contacts.address_key = f.address_key LIMIT 1) IS NOT NULL
 )
 ORDER BY f.failed_at DESC

@@ -8,7 +8,7 @@ INSERT INTO retention_marks (chore, upto) VALUES (:chore, :upto) ON CONFLICT (ch
 -- The next messages, whatever their age. The newest one is left out, because SQLite would use its number again.
 -- The age counts from the outcome, because a file from the backlog was received before messages with lower numbers.
 -- A dead letter may get its outcome months later, and must not hold up the rest.
-SELECT seq AS no, CASE WHEN EXISTS (SELECT 1 FROM dead_letters l WHERE l.seq = inbox.seq) THEN received_at
+SELECT seq AS no, CASE WHEN (SELECT 1 FROM dead_letters l WHERE l.seq = inbox.seq LIMIT 1) IS NOT NULL THEN received_at
     ELSE coalesce(settled_at, received_at) END AS made_at FROM inbox
 WHERE seq > :after AND seq < (SELECT max(seq) FROM inbox) ORDER BY seq LIMIT :limit
 

@@ -16,7 +16,7 @@ from store.reviews.spans import Position, Span
 from store.statements import _statement, statements
 from tests.conformance import plan_exceptions
 from tests.helpers.databases import create_tables
-from tests.helpers.plans import PostgresPlanner, SqlitePlanner
+from tests.helpers.plans import PostgresPlanner, SqlitePlanner, insert_records
 
 pytestmark = pytest.mark.long
 
@@ -28,10 +28,14 @@ ADVICE = """These reads may get slower as the database grows. For each one, do t
 - Add an index, or read pages in the order of an index.
 - If PostgreSQL ignores an index in a join, write CROSS JOIN LATERAL (SELECT … OFFSET 0), as fills.of_keys does.
 - If PostgreSQL scans a table for the items of a JSON list, write `= ANY (ARRAY(SELECT …))` instead of `IN (SELECT …)`.
+- If PostgreSQL reads a whole table for an EXISTS in an OR or a column, write `(SELECT 1 … LIMIT 1) IS NOT NULL`.
 - If the table never grows, add it to SMALL_TABLES in tests/conformance/plan_exceptions.py.
 - If one user or pharmacy has only a few rows in it, even after ten years, add it to FEW_PER_OWNER in that file.
 - If something else limits the rows, add `statement:table` to that file under the limit: to BOUNDED if the read uses
   an index, and to WHOLE_TABLES if it says "by no index"."""
+
+AS_INSTALLED = "SET work_mem = '64MB'; SET enable_seqscan = off"
+"""What the manual and our own sessions set. The server's defaults are checked too, because they show a missing index better."""
 
 SCANS = {
     "no index": "SELECT no FROM history_requests WHERE reason = :reason",
@@ -93,9 +97,8 @@ def list_statements(engine):
     return [one for name, one in statements(engine).items() if not name.startswith(("every.", "count."))]
 
 
-async def check(planner, engine):
+async def check(planner, engine, known=SCANS):
     """Fail on a scan, and on a known scan that is not noticed. Return the entries that were needed."""
-    known = SCANS | POSTGRES_SCANS if engine == "postgres" else SCANS
     missed = [name for name, sql in known.items() if not (await judge(planner, [_statement(name, sql, engine)]))[0]]
     assert missed == []
     scans, used = await judge(planner, list_statements(engine))
@@ -131,7 +134,10 @@ async def test_postgres_scans_no_growing_table_and_no_exception_is_stale(sqlite,
     connection = await asyncpg.connect(fresh_postgres_url, statement_cache_size=0)
     try:
         planner = await PostgresPlanner.on(connection, NARROW | OWNERS, SMALL_TABLES)
-        used = await check(planner, "postgres")
+        used = await check(planner, "postgres", SCANS | POSTGRES_SCANS)
+        await connection.execute(AS_INSTALLED)
+        used |= await check(planner, "postgres")
+        await connection.execute("RESET work_mem; RESET enable_seqscan")
         used |= await check_lists(planner)
     finally:
         await connection.close()
@@ -140,14 +146,7 @@ async def test_postgres_scans_no_growing_table_and_no_exception_is_stale(sqlite,
     assert not stale, f"Remove from tests/conformance/plan_exceptions.py: {' '.join(sorted(stale))}"
 
 
-MANY_RECORDS = """
-    INSERT INTO dispensations (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
-        written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name,
-        patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, revision, seq)
-    SELECT 'BE0000001', number::text, '2026-03-02', 0, '30', 0, 'active', '2026-03-02', '2026-03-01', 30, '11111000001', '', '',
-        'ALDER', 'ROBIN', '1980-03-04', 'F', '06101', '01', '04', '', '', 1, number / 100
-    FROM generate_series(1, 20000) AS number
-"""
+MANY_RECORDS = insert_records(1, 20_000, seq="number / 100")
 _COPIED_COLUMNS = """dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
     written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name, patient_born_on,
     patient_gender, patient_zip, species, payment_type, original, warnings, revision, said_at, seq"""

@@ -152,6 +152,18 @@ def _to_its_end(text):
     return text
 
 
+def insert_records(first, last, *, seq):
+    """Return a PostgreSQL statement that stores a record for each prescription ``number``. ``seq`` is an SQL expression."""
+    return f"""
+    INSERT INTO dispensations (dispenser, prescription_number, filled_on, fill_number, quantity, partial_fill, state, received_on,
+        written_on, days_supply, product_id, prescriber_dea, prescriber_npi, patient_last_name, patient_first_name,
+        patient_born_on, patient_gender, patient_zip, species, payment_type, original, warnings, revision, seq)
+    SELECT 'BE0000001', number::text, '2026-03-02', 0, '30', 0, 'active', '2026-03-02', '2026-03-01', 30, '11111000001', '', '',
+        'ALDER', 'ROBIN', '1980-03-04', 'F', '06101', '01', '04', '', '', 1, {seq}
+    FROM generate_series({first}, {last}) AS number
+"""
+
+
 async def drop_constraints(connection):
     """Let a scratch database on PostgreSQL accept meaningless rows. Its unique indexes stay."""
     await connection.execute(";".join(sql for (sql,) in await connection.fetch(_POSTGRES_CONSTRAINTS)))
