@@ -108,7 +108,7 @@ async def outbox_list(
 
 
 def _format_name(row: Row) -> str:
-    """Return a message's name. For a reply, add the ID of its request, which `pmp trace` accepts."""
+    """Return a message's name. For a reply or an event, add the ID of the message that caused it, which `pmp trace` accepts."""
     return f"{row['name']} (ID {row['correlation_id']})" if row["correlation_id"] else str(row["name"])
 
 
