@@ -22,7 +22,7 @@ from messages.lists.dispensers import ListedDispenser, ListedSender, Uncorrected
 from messages.lists.figures import ListedFigures
 from messages.lists.investigators import ListedAgency, ListedCase
 from messages.lists.patients import ListedCards, ListedProposal
-from messages.lists.pharmacies import ListedDrug, OwnFill, OwnPharmacy
+from messages.lists.pharmacies import ListedDrug, ListedFault, ListedRecord, OwnFill, OwnPharmacy
 from messages.lists.programme import ListedProgramme
 from messages.lists.registrations import FormWarning, Need
 from messages.lists.terms import ListedTerms
@@ -76,6 +76,7 @@ ListName = Literal[
     "drugs",
     "duplicate_patients",
     "ended_links",
+    "faults",
     "figures",
     "missing_days",
     "mixed_patients",
@@ -85,6 +86,7 @@ ListName = Literal[
     "pharmacies",
     "posted_alerts",
     "programme",
+    "records",
     "registration",
     "registrations",
     "reviews_due",
@@ -103,6 +105,10 @@ Mark = Annotated[
     Format(r"^[\x20-\x7e]+$", "must be a value from an earlier page, in printable ASCII"),
 ]
 """A page cursor (the ``next`` value of the previous page), or a row's ID."""
+FilledFrom = Annotated[Day | None, Field(description="The first date filled. Required for the list `records`.")]
+FilledTo = Annotated[
+    Day | None, Field(description="The last date filled, within a year. Required for the list `records`.")
+]
 
 
 class ListDocumentRequested(Message):
@@ -160,7 +166,7 @@ class ListRequested(Message):
     )
     refusals = codes(
         "account_not_active", "email_unverified", "field_missing", "no_reviews", "not_a_delegate",
-        "not_an_administrator", "not_linked", "not_valid", "supervisor_missing", "training_missing",
+        "not_an_administrator", "not_linked", "not_valid", "not_your_pharmacy", "supervisor_missing", "training_missing",
     )  # fmt: skip
 
     list: ListName
@@ -175,6 +181,8 @@ class ListRequested(Message):
     state: ShortLine | None = None
     search: OrBlank[Line] = None
     unused_since: Day | None = None
+    from_on: FilledFrom = None
+    to_on: FilledTo = None
     limit: Annotated[int, Field(ge=1)] | None = None
     earlier_steps: Annotated[int, Field(ge=1)] | None = None
     answer_key: AnswerKey | None = None
@@ -511,9 +519,11 @@ Item = (
     | ListedChange
     | ListedDispenser
     | ListedDrug
+    | ListedFault
     | ListedFigures
     | ListedProgramme
     | ListedProposal
+    | ListedRecord
     | ListedRegistration
     | ListedSender
     | ListedTerms
@@ -542,6 +552,7 @@ _ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
     "drugs": ListedDrug,
     "duplicate_patients": ListedProposal,
     "ended_links": EndedLink,
+    "faults": ListedFault,
     "figures": ListedFigures,
     "missing_days": MissingDays,
     "mixed_patients": ListedProposal,
@@ -551,6 +562,7 @@ _ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
     "pharmacies": OwnPharmacy,
     "posted_alerts": PostedAlert,
     "programme": ListedProgramme,
+    "records": ListedRecord,
     "registration": ListedRegistration,
     "registrations": ListedRegistration,
     "reviews_due": DueReview,

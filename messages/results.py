@@ -240,7 +240,7 @@ class SubmissionReport(Result):
     zero_reports_in_error: int
     faults: tuple[ReportedFault, ...]
     faults_total: int
-    """The total number of validation errors and warnings. `faults` lists only the first ones."""
+    """The total number of validation errors and warnings. `faults` has only the first ones, and the list `faults` has all."""
     voided: int | None = None
     """For a void of an entire transaction, the number of records that were voided."""
     voids_not_found: int | None = None

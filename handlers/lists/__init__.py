@@ -27,6 +27,6 @@ Read the main modules in this order:
 2. ``owners.py`` decides who may read a list, and which rows are the reader's.
 3. ``terms.py`` is a small example of a list, and ``patients.py`` has the one that is described above.
 4. ``accounts.py``, ``registrations.py`` and ``changes.py`` list accounts, registrations and change requests.
-5. ``reports.py`` and ``pharmacies.py`` serve pharmacies and their senders, and ``dispensers.py`` lists them for administrators.
+5. ``reports.py``, ``faults.py``, ``records.py`` and ``pharmacies.py`` serve pharmacies and their senders.
 6. ``today.py`` builds the administrators' Dashboard from the sections of their daily email (``handlers.digest``).
 """

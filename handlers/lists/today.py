@@ -74,7 +74,7 @@ def _find_next_offset(context: AnyContext, items: Sequence[TodaySection]) -> str
     return str(int(message.after or 0) + len(items[0].rows))
 
 
-@computed_list(owners.administrator, is_slow=True, find_next=_find_next_offset)
+@computed_list(owners.administrator, first=0, is_slow=True, find_next=_find_next_offset)
 async def today(context: Context, _: Sequence[Row]) -> Sequence[TodaySection]:
     """Sections of the dashboard and daily email, most urgent first; `only` accepts a section's `key`."""
     request = _read_request(context)

@@ -69,8 +69,8 @@ class FileReader:
 
     @property
     def faults(self) -> tuple[Fault, ...]:
-        """Return the faults listed so far."""
-        return self._ledger.listed
+        """Return the faults found so far."""
+        return tuple(self._ledger.faults)
 
     @property
     def form(self) -> Form:
@@ -101,14 +101,15 @@ class FileReader:
         if self.header:
             version = sanitize_identifier(self.header.version)
             transaction = sanitize_identifier(self.header.control_number)
+        listed, unlisted = self._ledger.split()
         return FileReport(
             version=version,
             transaction=transaction,
             form=self.form,
             pharmacies=tuple(tally.build_counts(pharmacy) for pharmacy, tally in counts),
-            faults=self._ledger.listed,
+            faults=listed,
             faults_total=self._ledger.total,
-            unlisted=self._ledger.unlisted,
+            unlisted=unlisted,
             zero_reports=len(self.zero_reports),
             zero_reports_in_error=sum(not zero_report.is_valid for zero_report in self.zero_reports),
         )

@@ -1,10 +1,11 @@
-"""The rows of the lists ``pharmacies`` and ``drugs``, and the fill of a row in ``submissions``."""
+"""The rows of the lists ``pharmacies``, ``drugs``, ``faults`` and ``records``, and the fill of a row in ``submissions``."""
 
 from datetime import datetime
+from typing import Literal
 
 from messages.history_report import Shown
 from messages.lists.dispensers import ZeroReportDays
-from messages.message import Day
+from messages.message import Day, Timestamp
 
 
 class OwnPharmacy(Shown):
@@ -45,3 +46,44 @@ class ListedDrug(Shown):
 
     ndc: str
     name: str
+
+
+class ListedFault(Shown):
+    """A validation error or warning of a submission, with the fields of a ReportedFault (rule 47).
+
+    To get the ones that follow it, send its ``cursor`` as ``after``.
+    """
+
+    check: str
+    severity: Literal["file", "error", "warning"]
+    segment: str | None = None
+    line: int
+    field: str | None = None
+    pharmacy: str | None = None
+    prescription: str | None = None
+    fill_date: str | None = None
+    message: str
+    for_vendor: str
+    cursor: str
+
+
+class ListedRecord(Shown):
+    """The key of a stored record, and its present state (rules 48, 49). It identifies no patient or drug.
+
+    ``dispenser`` is the number under which it is stored, which may be a former one. The other fields describe the submission
+    that last changed it, which a duplicate does not. Only that submission's sender gets its ``message_id``, and only the sender
+    and the pharmacy's contacts get its ``transaction`` number. A record that was sent by itself, or imported, has none.
+    """
+
+    dispenser: str
+    prescription_number: str
+    filled_on: Day
+    fill_number: int
+    quantity: str
+    partial_fill: int
+    state: Literal["active", "voided"]
+    is_revised: bool
+    """Whether its values come from a revision."""
+    received_at: Timestamp | None = None
+    transaction: str | None = None
+    message_id: str | None = None

@@ -2,7 +2,7 @@
 
 import json as jsonlib
 from collections.abc import Sequence
-from typing import Annotated, Literal
+from typing import Annotated, Any, Literal
 
 from cyclopts import App, Parameter
 
@@ -26,8 +26,8 @@ from frontends.cli.output import (
 )
 from frontends.cli.replies import Report, replace_underscores
 from messages.errors import Permanent
-from store.contract import Row
-from store.dispensing import submissions
+from store.contract import Row, Transaction
+from store.dispensing import submissions, unlisted_faults
 
 app = App(name="submissions", help="List pharmacy submissions, and view their file status reports.")
 
@@ -111,14 +111,16 @@ def _choose_count_columns(pharmacies: Sequence[Report]) -> dict[str, str]:
 
 @app.command(name="report")
 async def report_(no: Number, /, *, json: AsJson = False) -> None:
-    """Show the file status report for a submission. With --json, print it exactly as the sender received it."""
-    report = jsonlib.loads((await _load_submission(no))["report"])
+    """Show all errors and warnings of a submission. With --json, print its status report exactly as the sender received it."""
+    row = await _load_submission(no)
+    report = jsonlib.loads(row["report"])
     if json:
         print_json(report)
         return
+    faults = [*report["faults"], *await _load_unlisted_faults(row["seq"])]
     print_list(
-        f"Errors and warnings ({len(report['faults'])} of {report['faults_total']})",
-        report["faults"],
+        f"Errors and warnings ({len(faults)} of {report['faults_total']})",
+        faults,
         {
             "check": "check",
             "severity": "severity",
@@ -145,3 +147,11 @@ async def _load_submission(number: int) -> Row:
     if row is None:
         raise Permanent(f"There is no submission {number}.")
     return row
+
+
+async def _load_unlisted_faults(seq: int) -> list[dict[str, Any]]:
+    async def load(tx: Transaction) -> list[dict[str, Any]]:
+        return [fault async for fault in unlisted_faults.iter_faults(tx, seq)]
+
+    async with open_existing_store(load_site_settings()) as store:
+        return await store.read(load)

@@ -5,7 +5,7 @@ one of its own lists, as a pharmacy does.
 """
 
 from collections.abc import Mapping
-from datetime import datetime
+from datetime import date, datetime
 from typing import Annotated, get_args
 
 from cyclopts import Parameter
@@ -49,6 +49,10 @@ async def lists(
     only: Annotated[str, Parameter(help="Show only the row with this ID.")] = "",
     state: Annotated[str, Parameter(help="Filter by state, if the list has states.")] = "",
     search: Annotated[str, Parameter(help="A name, address or number to search for, if the list is searchable.")] = "",
+    from_on: Annotated[
+        date | None, Parameter(name="--from", help="The first date filled, for the list records.")
+    ] = None,
+    to_on: Annotated[date | None, Parameter(name="--to", help="The last date filled, for the list records.")] = None,
     after: Annotated[str, Parameter(help="Show the next page, using the value printed below the previous page.")] = "",
     json: AsJson = False,
 ) -> int:
@@ -63,7 +67,8 @@ async def lists(
         "staff": staff,
         "address": address,
     }
-    options = people | {"on_behalf_of": on_behalf_of, "only": only, "after": after, "state": state, "search": search}
+    page_options = {"only": only or None, "after": after or None, "from_on": from_on, "to_on": to_on}
+    options = {**people, **page_options, "on_behalf_of": on_behalf_of, "state": state, "search": search}
     if name is None:
         if any(options.values()):
             print_stderr("warning: The options have no effect without the name of a list.")
@@ -82,13 +87,13 @@ async def lists(
     async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
         try:
             if is_own_list:
-                page = await _request_own_page(publisher, name, only=only, after=after)
+                page = await _request_own_page(publisher, name, page_options)
             else:
                 # This sends a ``ListRequested`` with these fields, and decrypts the reply into a ``ListPage``.
                 page = await ask_privately(publisher, ListRequested, ListPage, list=name, **request_fields)
         except NotAnswered as refusal:
             print_reply("List", refusal.answer)
-            if refusal.answer.code == "field_missing":
+            if refusal.answer.code == "field_missing" and refusal.answer.field not in page_options:
                 _print_readers(name)
             return EXIT_FAILURE
     if json:
@@ -98,12 +103,12 @@ async def lists(
     return EXIT_OK
 
 
-async def _request_own_page(publisher: Publisher, name: ListName, *, only: str, after: str) -> ListPage:
+async def _request_own_page(publisher: Publisher, name: ListName, options: Mapping[str, object]) -> ListPage:
     pharmacy_lists = get_args(DispensationListRequested.model_fields["list"].annotation)
     if name not in pharmacy_lists:
         _print_readers(name)
         raise WrongUse("Specify the user who is viewing this list. Run `pmp lists` to see which option is required.")
-    question = {"list": name, "only": only or None, "after": after or None}
+    question = {"list": name, **options}
     answer = await publisher.ask(DispensationListRequested.model_validate(question), timeout_seconds=_TIMEOUT_SECONDS)
     if answer.result is None:
         raise NotAnswered(answer)

@@ -114,6 +114,7 @@ def parse_record_list(
     for line, record in enumerate(message.records, start=1):
         reader.read(record, line)
     pharmacies = tuple(reader.pharmacies.values())
+    listed, unlisted = reader.collector.split()
     report = FileReport(
         version=LIST_VERSION,
         transaction=message.transaction,
@@ -121,9 +122,9 @@ def parse_record_list(
         pharmacies=tuple(
             tally.build_counts(pharmacy) for pharmacy, tally in zip(pharmacies, reader.tallies, strict=True)
         ),
-        faults=reader.collector.listed,
+        faults=listed,
         faults_total=reader.collector.total,
-        unlisted=reader.collector.unlisted,
+        unlisted=unlisted,
     )
     runs = group_into_runs(reader.valid_records)
     return ParsedSubmission(

@@ -4,7 +4,7 @@ from collections.abc import Collection, Sequence
 from dataclasses import replace
 
 from messages.asap.report import FileReport, PharmacyCounts
-from messages.asap.validation_errors import Fault, FaultList, pharmacy_label
+from messages.asap.validation_errors import pharmacy_label, split_faults
 
 
 def restrict_report(
@@ -18,7 +18,7 @@ def restrict_report(
         return report
     pharmacies = tuple(report.pharmacies[index] for index in indexes)
     labels = [pharmacy_label(pharmacy.dea, pharmacy.ncpdp, pharmacy.npi) for pharmacy in pharmacies]
-    report = _restrict_faults(report, dict.fromkeys(labels))
+    report = _restrict_faults(report, set(labels))
     rejected_zero_reports = _count_rejected_zero_reports(report, pharmacies, zero_reports, rejected_voids)
     return replace(
         report,
@@ -45,24 +45,11 @@ def _count_rejected_zero_reports(
 
 
 def _restrict_faults(report: FileReport, labels: Collection[str | None]) -> FileReport:
-    """Keep the faults of these pharmacies and of the whole file.
-
-    A report lists only a limited number of faults. Those that it had to leave out take the places of the dropped ones.
-    """
-    own_faults = [fault for fault in report.faults if fault.pharmacy in labels or _is_about_whole_file(fault)]
-    own_unlisted = {label: report.unlisted[label] for label in labels if label in report.unlisted}
-    fault_list = FaultList(len(report.faults), own_faults)
-    for examples, _counts in own_unlisted.values():
-        for fault in examples:
-            fault_list.add(fault)
-
-    if report.unlisted:
-        unlisted_count = sum(sum(unlisted.counts.values()) for unlisted in own_unlisted.values())
-    else:  # A stored report does not say whose the unlisted faults are.
-        unlisted_count = report.faults_total - len(report.faults)
-    total = len(own_faults) + unlisted_count
-    return replace(report, faults=fault_list.faults, faults_total=total, unlisted=own_unlisted)
-
-
-def _is_about_whole_file(fault: Fault) -> bool:
-    return not (fault.pharmacy or fault.prescription)
+    """Keep the faults of these pharmacies and of the whole file. Unlisted ones take the places of the dropped ones."""
+    all_faults = report.all_faults
+    own_faults = [
+        fault for fault in all_faults if fault.pharmacy in labels or not (fault.pharmacy or fault.prescription)
+    ]
+    listed, unlisted = split_faults(own_faults, len(report.faults))
+    unknown_count = report.faults_total - len(all_faults)  # A stored report does not say whose the unlisted faults are.
+    return replace(report, faults=listed, unlisted=unlisted, faults_total=len(own_faults) + unknown_count)

@@ -15,14 +15,14 @@ from handlers.dispensing.feedback.report_recipients import find_report_recipient
 from handlers.dispensing.registry.contact_access import ContactAdvice
 from handlers.program.dates import format_local_datetime
 from messages.asap.form_messages import format_form_error
-from messages.asap.report import FileReport, PharmacyCounts
-from messages.asap.validation_errors import Fault, sanitize_identifier
+from messages.asap.report import FileReport, PharmacyCounts, needs_review
+from messages.asap.validation_errors import Fault, sanitize_identifier, split_faults
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileUploaded
 from store.dispensing.dispensations import Counts
 
-_PHARMACIES_MAX: Final = 5000
-"""A notice cannot have more rows (notifier/template_variables.py). No submitter reports for more pharmacies."""
+_ROWS_MAX: Final = 5000
+"""A notice cannot have more rows (notifier/template_variables.py). So many faults make an attachment of about 3 MB."""
 _Variables = dict[str, JsonValue]
 
 
@@ -75,12 +75,12 @@ class _ReportEmails:
         report = restrict_report(full_report, indexes, zero_reports=len(zero_reports), rejected_voids=rejected_voids)
         if report.form == "failed":
             context.notify("submission.failed", address, file | _describe_faults(report))
-        elif report.form == "zero_report" and report.status == "accepted":
+        elif _is_plain_zero_report(report):
             context.notify("submission.zero_report", address, file | _limit_pharmacies(zero_reports))
         else:
             variables = file | _describe_faults(report) | self._describe_status(report, indexes)
             variables.setdefault("transaction", self.submission.control_number)  # A zero report may have no file.
-            variables["zero_reports"] = zero_reports[:_PHARMACIES_MAX]
+            variables["zero_reports"] = zero_reports[:_ROWS_MAX]
             context.notify("submission.status_report", address, variables)
 
     def _describe_status(self, report: FileReport, indexes: Sequence[int]) -> _Variables:
@@ -98,6 +98,12 @@ class _ReportEmails:
     def _count_unmatched(self, indexes: Sequence[int]) -> _Variables:
         count = sum(self.checked.unmatched_counts[index] for index in indexes)
         return {"unmatched_count": count} if count else {}
+
+
+def _is_plain_zero_report(report: FileReport) -> bool:
+    """Return whether the report is about accepted zero reports, and no stored fill contradicts them (check R36)."""
+    is_contradicted = any(fault.check == "R36" for fault in report.all_faults)
+    return report.form == "zero_report" and report.status == "accepted" and not is_contradicted
 
 
 def _describe_file(context: HandlerContext[Any, Any], file_name: str, transaction: str | None) -> _Variables:
@@ -213,14 +219,18 @@ def _list_identifiers(pharmacy: Pharmacy | PharmacyCounts) -> _Variables:
 
 def _limit_pharmacies(pharmacies: list[JsonValue]) -> _Variables:
     """Return as many pharmacies as an email may list, and their full count."""
-    return {"pharmacies": pharmacies[:_PHARMACIES_MAX], "pharmacies_total": len(pharmacies)}
+    return {"pharmacies": pharmacies[:_ROWS_MAX], "pharmacies_total": len(pharmacies)}
 
 
 def _describe_faults(report: FileReport) -> _Variables:
     # The void of a file has no pharmacies of its own, but its faults may be about several.
     names_pharmacy = len(report.pharmacies) > 1 or report.form == "void"
-    rows: list[JsonValue] = [_describe_fault(fault, names_pharmacy=names_pharmacy) for fault in report.faults]
-    return {"faults_total": report.faults_total, "faults": rows}
+    # The email shows the listed faults, beginning with those that matter most. Its attachment has the others too.
+    shown = sorted(report.faults, key=lambda fault: (fault.severity == "warning", not needs_review(fault)))
+    attached, _ = split_faults(report.unlisted, _ROWS_MAX - len(shown))
+    rows: list[JsonValue] = [_describe_fault(fault, names_pharmacy=names_pharmacy) for fault in (*shown, *attached)]
+    variables: _Variables = {"faults_total": report.faults_total, "faults": rows}
+    return variables | {"faults_shown": len(shown)} if attached else variables
 
 
 def _describe_fault(fault: Fault, *, names_pharmacy: bool) -> _Variables:

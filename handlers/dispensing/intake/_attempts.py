@@ -30,7 +30,7 @@ from handlers.dispensing.intake._transaction_numbers import compare_with_earlier
 from handlers.dispensing.intake.repeats import backdate_to_first_attempt
 from handlers.outcomes import Done
 from messages.asap.values import Pharmacy
-from store.dispensing import submissions
+from store.dispensing import submissions, unlisted_faults
 from store.dispensing.dispensations import Counts
 from store.dispensing.submissions import EarlierSubmission
 
@@ -177,6 +177,7 @@ async def store_status_report(attempt: SubmissionAttempt, reply: Mapping[str, Js
         contact=attempt.contact,
         completes_seq=attempt.resent.earlier_seq,  # A resent submission completes its first attempt.
     )
+    await unlisted_faults.insert(context.tx, context.seq, report.unlisted)
     await _link_pharmacies(attempt)
 
 

@@ -18,7 +18,7 @@ from handlers.dispensing.checks.register_checks import PharmacyRegistration, loa
 from handlers.dispensing.checks.replacements import order_replacements
 from handlers.dispensing.intake.repeats import SettledPharmacies
 from messages.asap.report import RESULT_CHECKS, FileReport
-from store.dispensing import repeats
+from store.dispensing import repeats, unlisted_faults
 
 _RECOMPUTED_CHECKS: Final = ("R33", "R34")
 """The warnings that a record is outdated, or differs from the stored one. The comparison finds them again if they still hold.
@@ -47,7 +47,9 @@ class ResentFile:
         cls, context: AnyContext, submission: ParsedSubmission, earlier_seq: int, earlier_report: _StoredReport
     ) -> ResentFile:
         """Compare the records that the earlier attempt accepted, if their sender may still report them."""
-        settled = SettledPharmacies.of(submission, earlier_report)
+        unlisted = [fault async for fault in unlisted_faults.iter_faults(context.tx, earlier_seq)]
+        full_report = {**earlier_report, "faults": [*earlier_report["faults"], *unlisted]}
+        settled = SettledPharmacies.of(submission, full_report)
         settled_runs = tuple(run for run in submission.runs if run.pharmacy in settled.places)
         products = {product for run in settled_runs for content in run.contents for product in content.products}
         register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
@@ -57,8 +59,8 @@ class ResentFile:
         return cls(
             earlier_seq=earlier_seq,
             earlier_report=earlier_report,
-            settled=replace(settled, report=_drop_recomputed(earlier_report)),
-            differences=await compare_with_stored(context.tx, _list_accepted_records(runs, earlier_report)),
+            settled=replace(settled, report=_drop_recomputed(full_report)),
+            differences=await compare_with_stored(context.tx, _list_accepted_records(runs, full_report)),
             registrations=registrations,
         )
 
@@ -119,9 +121,7 @@ def _index_listed_warnings(report: FileReport) -> _Warnings:
 def _index_unlisted_warnings(report: FileReport) -> _Warnings:
     """Return the warnings that a report only counts. Those of one pharmacy and check share a key."""
     return {
-        f"{label} {check}": label
-        for label, unlisted in report.unlisted.items()
-        for check in RESULT_CHECKS.intersection(unlisted.counts)
+        f"{fault.pharmacy} {fault.check}": fault.pharmacy for fault in report.unlisted if fault.check in RESULT_CHECKS
     }
 
 

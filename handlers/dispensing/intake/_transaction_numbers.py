@@ -47,7 +47,7 @@ def _fail_for_used_number(submission: ParsedSubmission) -> ParsedSubmission:
         transaction=submission.report.transaction,
         form="failed",
         pharmacies=(),
-        faults=errors.listed,
+        faults=tuple(errors.faults),
         faults_total=errors.total,
     )
     return replace(

@@ -50,7 +50,7 @@ async def refuse_unless_all_apply(
     """
     products = {product for run in submission.runs for content in run.contents for product in content.products}
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
-    errors = ErrorCollector(submission.rules, submission.report.faults, submission.report.faults_total)
+    errors = ErrorCollector(submission.rules, submission.report.all_faults, submission.report.faults_total)
     voided_keys: Sequence[RecordKey] = ()
     if context.message.is_correction or not await _may_close_errors(context, submission, registrations):
         voided_keys = await _report_conflicts(context, submission, registrations, errors)
@@ -73,7 +73,8 @@ async def refuse_unless_all_apply(
 
 
 def _mark_as_failed(submission: ParsedSubmission, errors: ErrorCollector) -> ParsedSubmission:
-    report = replace(submission.report, form="failed", faults=errors.listed, faults_total=errors.total)
+    listed, unlisted = errors.split()
+    report = replace(submission.report, form="failed", faults=listed, unlisted=unlisted, faults_total=errors.total)
     return replace(submission, report=report)
 
 

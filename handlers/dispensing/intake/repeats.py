@@ -14,7 +14,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
 from messages.asap.report import FileReport, PharmacyCounts
-from messages.asap.validation_errors import Fault
+from messages.asap.validation_errors import Fault, split_faults
 from store.contract import format_db_timestamp, parse_timestamp
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content, Counts
@@ -26,7 +26,7 @@ _UNREGISTERED = PharmacyRegistration(known=None, facility="", finding=None)
 
 @dataclass(frozen=True, slots=True)
 class SettledPharmacies:
-    """The earlier report on a transaction, and the indexes (``places``) of its settled pharmacies."""
+    """The earlier report on a transaction with all of its faults, and the indexes (``places``) of its settled pharmacies."""
 
     report: Mapping[str, Any] = field(default_factory=dict)
     places: frozenset[int] = frozenset()
@@ -36,7 +36,7 @@ class SettledPharmacies:
         """Return which pharmacies the register did not keep out (check R21), according to the earlier report."""
         errors = [fault for fault in report["faults"] if fault["severity"] == "error"]
         unregistered_labels = {fault["pharmacy"] for fault in errors if fault["check"] == "R21"}
-        # A report lists a limited number of faults, so other errors may have displaced an R21 error.
+        # Before 0.18.0, only the listed faults were stored, so other errors may have displaced an R21 error.
         # In that case, every pharmacy of which nothing was accepted counts as barred.
         is_truncated = _may_omit_errors(report)
         barred = set()
@@ -84,11 +84,12 @@ class SettledPharmacies:
         for settled pharmacies, so its results come from the earlier report.
         """
         faults = self._find_earlier_faults(read)
-        errors_first = sorted((*read.report.faults, *faults), key=lambda fault: fault.severity == "warning")
+        listed, unlisted = split_faults((*read.report.all_faults, *faults), read.rules.faults_listed)
         return replace(
             read.report,
             pharmacies=self._restore_counts(read.report),
-            faults=tuple(errors_first[: read.rules.faults_listed]),
+            faults=listed,
+            unlisted=unlisted,
             faults_total=read.report.faults_total + len(faults),
         )
 
@@ -107,11 +108,11 @@ class SettledPharmacies:
     def _find_earlier_faults(self, read: ParsedSubmission) -> list[Fault]:
         """Return the settled pharmacies' faults that only the earlier report has."""
         labels = {read.pharmacies[index].label for index in self.places}
-        listed = {(fault.check, fault.line) for fault in read.report.faults}
+        parsed = {(fault.check, fault.line) for fault in read.report.all_faults}
         return [
             Fault(**fault, ending="")  # A stored message already includes its closing sentence.
             for fault in self.report["faults"]
-            if fault["pharmacy"] in labels and (fault["check"], fault["line"]) not in listed
+            if fault["pharmacy"] in labels and (fault["check"], fault["line"]) not in parsed
         ]
 
 

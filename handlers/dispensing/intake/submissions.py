@@ -22,6 +22,7 @@ The parser also finds the submission's type (``report.form``):
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from datetime import date
 
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.checks.former_numbers import resolve_former_numbers
@@ -43,8 +44,11 @@ from handlers.dispensing.intake.submitted_days import update_deadlines
 from handlers.dispensing.registry.treatment_programs import protect_records
 from handlers.outcomes import Defer, Done
 from handlers.registry import handles
+from messages.asap.validation_errors import Finding
+from messages.asap.values import ZeroReport
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded, DispensationRecordsSubmitted
-from store.dispensing import registrants, submissions, unauthorized_submissions, unprojected_patients
+from messages.values.date_display import format_date
+from store.dispensing import listed_records, registrants, submissions, unauthorized_submissions, unprojected_patients
 from store.dispensing.dispensations import Counts
 from store.dispensing.order import MessageStamp
 from store.dispensing.unauthorized_submissions import UnauthorizedSubmission
@@ -194,6 +198,19 @@ async def _store_zero_reports(attempt: SubmissionAttempt) -> None:
                 received_at=context.received_at,
                 seq=context.seq,
             )
+            await _check_zero_report(attempt, zero_report)
+
+
+async def _check_zero_report(attempt: SubmissionAttempt, zero_report: ZeroReport) -> None:
+    """Warn if a reportable fill is stored for one of a zero report's days, which suggests a mistyped date (check R36)."""
+    index = zero_report.pharmacy
+    if attempt.submission.report.pharmacies[index].total:  # Check R27 has warned of the records beside it.
+        return
+    registered = attempt.registrations[index].known
+    numbers = registered.numbers if registered else [attempt.submission.pharmacies[index].dispenser]
+    period = date.fromisoformat(zero_report.begins_on), date.fromisoformat(zero_report.ends_on)
+    if filled_on := await listed_records.find_first_reportable_day(attempt.context.tx, numbers, period):
+        attempt.checked.note_zero_report(zero_report, Finding("R36", "", found=format_date(filled_on)))
 
 
 async def _store_pharmacy_details(attempt: SubmissionAttempt) -> None:

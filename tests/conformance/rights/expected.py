@@ -193,6 +193,7 @@ LISTS = {
     "drugs": OWN_PHARMACIES,
     "duplicate_patients": BY_ADMINISTRATOR,
     "ended_links": OWN_ROWS,
+    "faults": OWN_PHARMACIES,
     "figures": BY_ADMINISTRATOR,
     "missing_days": OWN_PHARMACIES,
     "mixed_patients": BY_ADMINISTRATOR,
@@ -200,6 +201,7 @@ LISTS = {
     "open_tickets": BY_ADMINISTRATOR | {"staff": STAFF},
     "own_alerts": OWN_ROWS,
     "pharmacies": OWN_PHARMACIES,
+    "records": OWN_PHARMACIES,
     "posted_alerts": BY_ADMINISTRATOR,
     "programme": None,
     "registration": {"applicant": OWN_APPLICATION | {"stranger", "named"}},  # an unknown id gets an empty list

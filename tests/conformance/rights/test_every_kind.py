@@ -56,9 +56,15 @@ async def test_rule_20_every_kind_takes_only_the_people_whom_the_rules_allow(sto
 
 
 async def test_every_list_has_only_the_readers_whom_the_rules_allow(store):
+    filters = {
+        "faults": {"only": "T1"},
+        "records": {"only": "AB1234563", "from_on": "2026-06-01", "to_on": "2026-06-30"},
+    }
     await bring_everybody(store)
     found = {
-        (name, field): await differences(store, "list.requested", field, row.get(field, ()), list=name)
+        (name, field): await differences(
+            store, "list.requested", field, row.get(field, ()), list=name, **filters.get(name, {})
+        )
         for name, row in LISTS.items()
         if row is not None
         for field in ListRequested.acted_by

@@ -190,7 +190,23 @@ async def test_rule_47_errors_are_listed_before_any_number_of_warnings(bench: Ha
     assert "Only 100 of the 151 errors and warnings are shown, starting with the errors." in text
     assert "Prescription last, filled on June 12" in text
     assert sum(row[2] == "last" for row in attached(bench)["faults.csv"]) == 1
-    assert len(attached(bench)["faults.csv"]) == 101
+    assert (text.count("- Prescription "), len(attached(bench)["faults.csv"])) == (100, 152)
+    assert "All of the errors and warnings are listed in the attached file" in text
+
+
+async def test_rule_47_an_attachment_that_lacks_some_faults_says_so(bench: HandlerBench, monkeypatch) -> None:
+    monkeypatch.setattr("handlers.dispensing.feedback.report_emails._ROWS_MAX", 120)
+    _, text = await text_of(bench, file("T1", *(dispensing(f"{number}", PAT16="1") for number in range(150))))
+    assert "120 of the errors and warnings are listed in the attached file" in text
+    assert "complete list" in text
+    assert len(attached(bench)["faults.csv"]) == 121
+
+
+async def test_rule_47_warnings_that_need_a_review_come_before_routine_ones(bench: HandlerBench) -> None:
+    await text_of(bench, file("T1", dispensing("2")))
+    subject, text = await text_of(bench, file("T2", dispensing("1", PAT16="1"), dispensing("2", DSP10="5")))
+    assert subject.startswith("Review needed")
+    assert text.index("Prescription 2") < text.index("Prescription 1")
 
 
 async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: HandlerBench) -> None:
@@ -207,7 +223,7 @@ async def test_rule_47_a_fault_names_its_pharmacy_where_there_are_many(bench: Ha
     header, *rows = attached(bench)["faults.csv"]
     named = [(row["check"], row["pharmacy"]) for row in (dict(zip(header, row, strict=True)) for row in rows)]
     assert named == [
-        ("R11", "DEA AB1234563"), ("R20", "NCPDP 0700012"), ("R11", "NCPDP 0700012"), ("R29", "NCPDP 0700012"),
+        ("R11", "DEA AB1234563"), ("R11", "NCPDP 0700012"), ("R20", "NCPDP 0700012"), ("R29", "NCPDP 0700012"),
         ("R31", "NCPDP 0700012"),
     ]  # fmt: skip
     _, alone = await text_of(bench, file("T2", dispensing("9", **BAD)))
