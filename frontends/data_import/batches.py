@@ -271,11 +271,12 @@ class SheetReader:
 
 def _list_garbled_names(row: BaseModel) -> list[FieldFault]:
     text = "seems garbled, probably because of the file's text encoding. Save the file as UTF-8"
-    return [
-        FieldFault(field=field, code="not_valid", text=text)
+    names = (
+        (field, value)
         for field, value in row
-        if field.endswith(("first_name", "middle_name", "last_name")) and isinstance(value, str) and is_garbled(value)
-    ]
+        if field == "name" or field.endswith(("first_name", "middle_name", "last_name"))
+    )
+    return [FieldFault(field=field, code="not_valid", text=text) for field, name in names if name and is_garbled(name)]
 
 
 def _list_unknown_columns(table: Table) -> list[str]:

@@ -315,7 +315,7 @@ async def read_body(request: Request, bytes_max: int) -> bytes:
 
 def parse_file_name(disposition: str) -> str:
     """Return the file name in a Content-Disposition header, or an empty string."""
-    with suppress(UnicodeError, Malformed):  # The server reads every header as Latin-1, but most clients send UTF-8.
+    with suppress(UnicodeError):  # The server reads every header as Latin-1, but most clients send UTF-8.
         disposition = decode_file(disposition.encode("latin-1"))
     headers = Headers()
     headers["content-disposition"] = disposition[:_DISPOSITION_CHARS_MAX]

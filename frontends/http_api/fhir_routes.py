@@ -25,7 +25,7 @@ from handlers.accounts.practitioners import AccountMatch, find_practitioner_acco
 from handlers.program.policy import Policy
 from messages.errors import Malformed, PmpError
 from messages.files.archives import ArchiveLimits, unpack_single_file
-from messages.files.documents import convert_json_to_utf8
+from messages.files.text import convert_to_utf8
 from messages.history_report import HistoryAnswer
 from store.contract import Store, Transaction
 from workers.history_client import HistoryClient, NotAnswered
@@ -133,7 +133,7 @@ async def _read_json_body(request: Request) -> bytes:
         raise Malformed(text, field="content_encoding", code="wrong_content_encoding")
     raw_body = await read_body(request, _BODY_BYTES_MAX)
     uncompressed = await asyncio.to_thread(unpack_single_file, raw_body, ArchiveLimits(bytes_max=_BODY_BYTES_MAX))
-    body = convert_json_to_utf8(uncompressed)
+    body = convert_to_utf8(uncompressed)
     if body.lstrip().startswith(b"<"):
         text = "XML is not supported. Send application/fhir+json."
         raise Malformed(text, field="content_type", code="wrong_content_type")

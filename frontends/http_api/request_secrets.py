@@ -14,7 +14,7 @@ from pydantic_core import from_json, to_json
 from handlers.secrets import Contents, Vault
 from messages.envelope import Envelope
 from messages.errors import Malformed
-from messages.files.documents import convert_json_to_utf8
+from messages.files.text import convert_to_utf8
 from messages.message import is_sealed, kinds, sealed_fields
 from store.contract import Store
 from store.messaging import sealings
@@ -92,7 +92,7 @@ class RequestSecrets:
 def _parse_fields(body: bytes) -> dict[str, object]:
     """Return the fields of a JSON object. Any other body has no fields here, and is rejected later, when it is decoded."""
     try:
-        fields = from_json(convert_json_to_utf8(body))
+        fields = from_json(convert_to_utf8(body))
     except ValueError:
         return {}
     return fields if isinstance(fields, dict) else {}

@@ -21,7 +21,7 @@ from asyncssh import SFTPAttrs, SFTPFailure, SFTPName, SFTPNoSuchFile, SFTPPermi
 from frontends.sftp.spool import Owner, Spool, SpoolEntry, Upload
 from frontends.sftp.spool_publisher import SpoolPublisher
 from messages.codec import Limits
-from messages.errors import Malformed, PmpError, Transient
+from messages.errors import PmpError, Transient
 from messages.files.archives import is_archive
 from messages.files.text import decode_file
 
@@ -177,7 +177,7 @@ class UploadFolder(asyncssh.SFTPServer):
         folder, name = posixpath.split(absolute_path)
         if not self._is_state_folder(folder):
             raise SFTPNoSuchFile(self._wrong_folder_error().reason)
-        if file := self._visible_files().get(_decode_name(name)):
+        if file := self._visible_files().get(decode_file(name)):
             return self._attributes(file)
         raise _no_such_file_error()
 
@@ -264,7 +264,7 @@ class UploadFolder(asyncssh.SFTPServer):
         folder, raw_name = posixpath.split(_normalize_path(path))
         if not self._is_state_folder(folder):
             raise self._wrong_folder_error()
-        name = _decode_name(raw_name)
+        name = decode_file(raw_name)
         if len(name) > _NAME_CHARS_MAX or not all(map(_is_allowed_in_name, name)):
             raise SFTPFailure(
                 f"A file name can have up to {_NAME_CHARS_MAX} characters, all of which must be printable."
@@ -296,14 +296,6 @@ def _normalize_path(path: bytes) -> bytes:
 def _is_allowed_in_name(character: str) -> bool:
     """Return whether a character is printable or a space. macOS writes times with a space that Python does not call printable."""
     return character.isprintable() or unicodedata.category(character) == "Zs"
-
-
-def _decode_name(name: bytes) -> str:
-    """Return a file's name. Older Windows clients do not write it in UTF-8."""
-    try:
-        return decode_file(name)
-    except Malformed:
-        raise SFTPFailure("A file name must be in UTF-8 or Windows-1252.") from None
 
 
 def _no_such_file_error() -> SFTPNoSuchFile:

@@ -14,14 +14,13 @@ from handlers.data_import.tally import RowRefused
 from messages.asap.blocks import read_pharmacy
 from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.frame import Frame
-from messages.asap.records import Patient, RecordReader
+from messages.asap.records import RecordReader
 from messages.asap.severities import CheckRules
 from messages.asap.stream import OLD_VERSION
-from messages.asap.validation_errors import ErrorCollector, Finding
+from messages.asap.validation_errors import ErrorCollector
 from messages.asap.values import IDENTIFIER_CHARS_MAX, Memo, Pharmacy, Record
 from messages.import_ import ImportFills, RefusedRow
 from messages.record_layout import JSON_NAMES
-from messages.values.person_names import placeholder_names
 
 _REQUIRED_FIELD_RULES: Mapping[str, str] = MappingProxyType(
     {
@@ -42,7 +41,6 @@ _OLD_COMPLETE_FILL: Final = 2
 _REDEFINED_FIELDS: Final = frozenset({"DSP18", "DSP19"})
 """These fields meant something else in ASAP 4.1."""
 _LAST_NAME: Final = 7  # PAT07
-_FIRST_NAME: Final = 8  # PAT08
 _STATUS: Final = 1  # DSP01
 
 
@@ -93,7 +91,7 @@ class RowReader:
         pre, cdi, air = _sort_optional_segments(optional_segments)
         pre = pre or f"PRE{self._message.separator}"  # A missing prescriber is read as an empty segment.
 
-        patient = _flag_placeholder_names(self._reader.patient(pat, position))
+        patient = self._reader.patient(pat, position)
         # The reader validates the segments, and puts any errors into the record instead of raising them.
         record = self._reader.record(self._pharmacy_by_segment[pha], patient, (dsp, pre, cdi, air), position)
         if self._is_old_version:
@@ -131,15 +129,6 @@ def _read_pharmacy(reader: RecordReader, errors: ErrorCollector, pharmacies: lis
     pharmacy = read_pharmacy(fields, findings, index, 0, errors)  # The segment has no line of its own.
     pharmacies.append(pharmacy)
     return pharmacy
-
-
-def _flag_placeholder_names(patient: Patient) -> Patient:
-    """Add a finding of check R27 if a name is a placeholder that databases write for a missing value, such as NULL."""
-    fields = placeholder_names(PAT07=patient.fields[_LAST_NAME], PAT08=patient.fields[_FIRST_NAME])
-    if not fields:
-        return patient
-    findings = dict.fromkeys((*patient.findings, *(Finding("R27", field) for field in fields)))
-    return patient._replace(findings=tuple(findings))
 
 
 def _convert_from_old_version(record: Record) -> Record:

@@ -1,6 +1,7 @@
 """Make the codes that stand for patients, prescribers and pharmacies in a study's table (rule 129)."""
 
 import hmac
+import json
 import secrets
 from collections.abc import Iterable, Sequence, Set
 from contextlib import suppress
@@ -10,8 +11,7 @@ from typing import Final, Literal, NamedTuple
 from handlers.measures.fills import Fill
 from handlers.measures.prescribers import Prescribers
 from handlers.reviews.attribution import read_prescriber
-from messages.errors import Invalid, Malformed
-from messages.files.text import WINDOWS_1252, decode_file, detect_encoding
+from messages.errors import Invalid
 from store.measures.reading import Account
 
 _KEY_BYTES_MIN: Final = 32
@@ -40,9 +40,11 @@ class StudyKey:
         if len(content) > KEY_FILE_BYTES_MAX:
             raise Invalid(f"The file has more than {KEY_FILE_BYTES_MAX:,} bytes, so it is probably not a key.")
         secret = content
-        with suppress(Malformed):
-            text = decode_file(content)
-            if not _is_binary(text, detect_encoding(content)):
+        with suppress(UnicodeError):  # Random bytes are hardly ever valid text.
+            encoding = json.detect_encoding(content)
+            text = content.decode(encoding)
+            # One key in a hundred has a zero among its first two bytes, as UTF-16 without a byte order mark does.
+            if encoding not in ("utf-16-le", "utf-16-be") or text[:2].isascii():
                 secret = " ".join(text.split()).encode()
         if len(secret) < _KEY_BYTES_MIN:
             raise Invalid(
@@ -109,10 +111,3 @@ class PrescriberCodes:
 
     def _make_code(self, identifier: str) -> str:
         return identifier and self._key.make_code("PR", identifier)
-
-
-def _is_binary(text: str, encoding: str) -> bool:
-    """Return whether a key is random bytes. Most of them pass for Windows-1252, and a few for UTF-16 without a mark."""
-    if encoding == WINDOWS_1252:
-        return not text.isascii()
-    return encoding in ("utf-16-le", "utf-16-be") and not text[:2].isascii()

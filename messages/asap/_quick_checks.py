@@ -9,7 +9,7 @@ from datetime import date
 from typing import Final
 
 from messages.asap.dispensing import DAYS_SUPPLY_MAX, NDC, PLAUSIBLE_AGE_MAX, DispensingChecks
-from messages.asap.fields import ANIMAL, PLACEHOLDERS, FieldChecks
+from messages.asap.fields import ANIMAL, FieldChecks, may_be_placeholder
 from messages.asap.positions import (
     AIR_PICKUP_ID_JURISDICTION,
     AIR_SERIAL_NUMBER,
@@ -85,8 +85,8 @@ class QuickChecks:
             # R26: an animal has an animal name, and a person has none.
             and (pat[PAT_ANIMAL_NAME].strip() if pat[PAT_SPECIES] == ANIMAL else not pat[PAT_ANIMAL_NAME])
             # R27: the name is real, and has no accent that could be garbled.
-            and pat[PAT_LAST_NAME].upper() not in PLACEHOLDERS
-            and pat[PAT_FIRST_NAME].upper() not in PLACEHOLDERS
+            and not may_be_placeholder(pat[PAT_LAST_NAME])
+            and not may_be_placeholder(pat[PAT_FIRST_NAME])
             and (pat[PAT_LAST_NAME] + pat[PAT_FIRST_NAME] + pat[PAT_MIDDLE_NAME]).isascii()
         )
 
@@ -127,8 +127,8 @@ class QuickChecks:
             and (not dea or self._is_valid_dea[dea])
             and (not npi or self._is_valid_npi[npi])
             # R27: the name is real, and has no accent that could be garbled.
-            and pre[PRE_LAST_NAME].upper() not in PLACEHOLDERS
-            and pre[PRE_FIRST_NAME].upper() not in PLACEHOLDERS
+            and not may_be_placeholder(pre[PRE_LAST_NAME])
+            and not may_be_placeholder(pre[PRE_FIRST_NAME])
             and (pre[PRE_LAST_NAME] + pre[PRE_FIRST_NAME]).isascii()
         )
 

@@ -5,6 +5,7 @@ field separator, and the value of the ninth field (TH09) is the segment terminat
 """
 
 import codecs
+import io
 from collections.abc import Iterator
 from dataclasses import dataclass
 
@@ -12,6 +13,7 @@ from messages.asap.escapes import ESCAPE, Escapes
 from messages.asap.validation_errors import (
     Finding,
 )
+from messages.files.text import read_blocks
 
 WINDOW_BYTES = 32 * 1024  # about 80 records, small enough for the cache of the processor (measured: 1.7 times faster)
 _SEGMENT_BYTES_MAX = 1024 * 1024  # the rest of a longer one is not read, because its length fails the file (check F15)
@@ -79,6 +81,21 @@ class Frame:
         return _decode_slice(self.body[self.tail_at : end]).strip()
 
 
+def open_file(raw: bytes) -> Frame | Finding:
+    """Return the frame of a whole file in any encoding, or a finding as ``open_frame`` does."""
+    utf8 = io.BytesIO(raw)  # This copies the file, which may have 96 MB, only when it is first written to.
+    for block in map(str.encode, read_blocks(io.BytesIO(raw))):
+        if raw.startswith(block, utf8.tell()):
+            utf8.seek(len(block), io.SEEK_CUR)
+        else:
+            utf8.write(block)
+    utf8.truncate()
+    body = utf8.getvalue()
+    if body.startswith(b"TH") and body.endswith("\N{REPLACEMENT CHARACTER}".encode()):
+        return Finding("F01.packed", field="", found="Its last line ends in the middle of a UTF-16 character")
+    return open_frame(body)
+
+
 def open_frame(body: bytes) -> Frame | Finding:
     """Return the frame of a file in UTF-8, or a finding if it is not ASAP (check F01) or has no usable terminator (check F03)."""
     start = 0
@@ -89,8 +106,10 @@ def open_frame(body: bytes) -> Frame | Finding:
     if not head.startswith("TH") or not _is_delimiter(separator):
         return Finding("F01", "TH")
     content_end = _find_content_end(body)
-    if body.find(b"\0", 0, content_end) >= 0:  # A NUL byte means binary data.
-        return Finding("F01", "TH")
+    if (null_at := body.find(b"\0", 0, content_end)) >= 0:
+        line = body.count(b"\n", 0, null_at) + 1
+        column = null_at - body.rfind(b"\n", 0, null_at)
+        return Finding("F01.packed", field="", found=f"Line {line} has a null byte at position {column}")
     terminator = _find_terminator(head, separator)
     if terminator is None:
         return Finding("F03", "TH09")

@@ -5,7 +5,7 @@ from itertools import islice
 
 from messages.asap._header import read_header
 from messages.asap.blocks import BlockReader
-from messages.asap.frame import Frame, open_frame
+from messages.asap.frame import Frame, open_file
 from messages.asap.report import FileReport, Form
 from messages.asap.severities import CheckRules
 from messages.asap.structure import StructureChecker
@@ -13,7 +13,6 @@ from messages.asap.validation_errors import ErrorCollector, Fault, Finding, sani
 from messages.asap.values import Header, Pharmacy, Record, ZeroReport
 from messages.errors import Malformed
 from messages.files.archives import ArchiveLimits, unpack_single_file
-from messages.files.text import convert_to_utf8
 
 
 class FileReader:
@@ -119,9 +118,9 @@ def _unpack_and_open(body: bytes, rules: CheckRules) -> Frame | Finding:
     """Return the frame, which splits the file into segments, or a finding that says why the file is unreadable."""
     try:
         unpacked = unpack_single_file(body, ArchiveLimits(rules.body_bytes_max))
-        return open_frame(convert_to_utf8(unpacked))
+        return open_file(unpacked)
     except Malformed as error:
-        # This check fails a file that cannot be unpacked or decoded. Its message quotes ``found`` as the reason.
+        # This check fails a file that cannot be unpacked. Its message quotes ``found`` as the reason.
         return Finding("F01.packed", field="", found=error.text.removesuffix("."))
 
 

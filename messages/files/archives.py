@@ -71,7 +71,7 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
 
     Raises:
         Malformed: the file exceeds a limit, or is unsupported, encrypted or damaged. This can also be raised while reading,
-            so the caller's block must not raise ``EOFError`` or ``NotImplementedError`` for another reason.
+            so the caller's block must not raise ``EOFError``, ``NotImplementedError`` or ``UnicodeDecodeError`` itself.
     """
     size = file.seek(0, io.SEEK_END)
     _check_size(size, limits)
@@ -94,6 +94,10 @@ def open_members(file: IO[bytes], limits: ArchiveLimits) -> Iterator[Sequence[Me
                 yield [Member(name="", size=_measure_size(unpacked, limits), stream=unpacked)]
             else:
                 yield [Member(name="", size=size, stream=file)]
+    except UnicodeDecodeError:
+        raise Malformed(
+            "The name of a file in the archive is not valid UTF-8. Remove the accents from the name, and zip it again."
+        ) from None
     except _DAMAGE_ERRORS:
         if signature.startswith(GZIP_START):
             raise build_gzip_error() from None
@@ -113,7 +117,7 @@ def is_workbook(file: IO[bytes]) -> bool:
             return False
         with zipfile.ZipFile(file) as archive:
             return _is_xlsx(archive)
-    except _DAMAGE_ERRORS:
+    except (*_DAMAGE_ERRORS, UnicodeDecodeError):
         return False  # The damage is reported when the file is opened as an archive.
     finally:
         file.seek(0)

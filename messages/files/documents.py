@@ -19,11 +19,8 @@ _TOML_HEADING: Final = re.compile(r"^[ \t]*\[[\w.-]+\]", re.MULTILINE)
 
 
 def convert_json_to_utf8(raw: bytes) -> bytes:
-    """Return JSON in UTF-8 without a byte order mark, as parsers need it. Unreadable text is left for them to refuse."""
-    try:
-        return convert_to_utf8(raw)
-    except Malformed:
-        return raw
+    """Return JSON in UTF-8 without a byte order mark, as parsers need it."""
+    return convert_to_utf8(raw)
 
 
 def build_json_error(raw: bytes) -> Malformed:
@@ -36,8 +33,6 @@ def _describe_json_error(raw: bytes) -> str:
         return "it is a ZIP or gzip file. Extract it, or send gzip data with the content encoding set to gzip"
     try:
         from_json(convert_to_utf8(raw))
-    except Malformed:
-        return "it is not text in UTF-8, UTF-16 or Windows-1252"
     except ValueError as error:
         return str(error)  # It has the cause, the line and the column, but no value.
     return "it is nested too deeply"

@@ -10,8 +10,7 @@ from typing import IO, Final, NamedTuple
 
 from messages.errors import Malformed, Permanent
 from messages.files.archives import ArchiveLimits, is_workbook, open_members
-from messages.files.tables import SEPARATORS, TITLE_ROWS_MAX, Layout, Table
-from messages.files.text import read_lines
+from messages.files.tables import SEPARATORS, TITLE_ROWS_MAX, Layout, Table, read_lines
 from messages.files.workbooks import open_worksheets
 
 HIDDEN_TABLE: Final = "This sheet contains a table. Unhide the sheet to include its rows, or delete it."

@@ -5,20 +5,24 @@ lines and footers that database clients print, and unknown columns.
 """
 
 import csv
+import io
 import re
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import islice
-from typing import Final, NamedTuple
+from typing import IO, Final, NamedTuple
 
-from messages.errors import FieldFault, Invalid
+from messages.errors import FieldFault, Invalid, Malformed
 from messages.files.shapes import Ending, RawRow, RowShapeChecker
-from messages.files.text import LINE_CHARS_MAX
+from messages.files.text import read_blocks
 
+LINE_CHARS_MAX: Final = 1024 * 1024
+"""No table has such a line. The limit keeps a file without line ends out of the memory."""
 SEPARATORS: Final = ",\t;|"
 TITLE_ROWS_MAX: Final = 20
 _FAULTS_LISTED: Final = 20
 _END_OF_FILE: Final = "\x1a"  # Old DOS programs write Ctrl-Z.
+_EMPTY_TEXT: Final = re.compile(r"(?<![\w\0])\0(?![\w\0])")  # SQL Server's bcp writes an empty string as one zero byte.
 _KEPT_AS_TEXT: Final = re.compile(r'^\s*="([\w -]*)"\s*$')  # Exports write ="06103", so that Excel keeps the zero.
 _NAMED_SEPARATOR: Final = re.compile(r'\ufeff?"?sep=([^\w"\r\n])', re.IGNORECASE)
 _NOT_IN_NAMES: Final = re.compile(r"[\W_]+")
@@ -194,6 +198,34 @@ class Table:
                     line, "columns", "the file ends in the middle of this row; download or copy it again"
                 )
             yield line, cells, ending
+
+
+def read_lines(stream: IO[bytes]) -> Generator[str]:
+    """Yield the lines of a seekable stream, each with its line end.
+
+    Raises:
+        Malformed: a line is longer than ``LINE_CHARS_MAX``, contains a null byte, or ends inside a character.
+    """
+    for number, line in enumerate(_split_lines(read_blocks(stream)), start=1):
+        if len(line) > LINE_CHARS_MAX:
+            raise Malformed(f"Line {number} has more than {LINE_CHARS_MAX:,} characters.")
+        text = _EMPTY_TEXT.sub("", line) if "\0" in line else line
+        if "\0" in text:
+            raise Malformed(f"Line {number} contains a null byte. The file is corrupted or is not a text file.")
+        if text.endswith("\N{REPLACEMENT CHARACTER}"):
+            raise Malformed(f"Line {number} ends in the middle of a character. The file is truncated. Copy it again.")
+        yield text.removeprefix("\ufeff")  # Concatenated files can have a byte order mark at the start of any line.
+
+
+def _split_lines(blocks: Iterable[str]) -> Iterator[str]:
+    last_line = ""  # It may continue in the next block.
+    for block in blocks:
+        *lines, last_line = io.StringIO(last_line + block, newline="")
+        yield from lines
+        if len(last_line) > LINE_CHARS_MAX:
+            break
+    if last_line:
+        yield last_line
 
 
 def _may_be_row(line: str) -> bool:

@@ -2,14 +2,14 @@
 
 import warnings
 import zipfile
-from collections.abc import Generator, Iterator, Sequence
+from collections.abc import Generator, Iterable, Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager
 from typing import IO, Any, Final, NamedTuple
 
 from messages.errors import Malformed
 from messages.files.archives import ArchiveLimits
-from messages.files.text import LINE_CHARS_MAX
-from messages.files.workbook_archive import WorkbookArchive, build_size_error
+from messages.files.tables import LINE_CHARS_MAX
+from messages.files.workbook_archive import WorkbookArchive, XmlScan, build_size_error
 from messages.files.workbook_cells import format_cell
 
 UNPACKED_BYTES_MAX: Final = 512 * 1024 * 1024
@@ -20,6 +20,7 @@ ROWS_MAX: Final = 1_048_576
 """Excel's own limit. A row states its number, so a tiny file could claim billions."""
 CELLS_MAX: Final = 50_000_000
 """Gaps count, too: one cell in Excel's last column makes a row of 16,384."""
+_STYLES: Final = "xl/styles.xml"
 _STRICT: Final = b"http://purl.oclc.org/ooxml/"
 """Begins the types of relationships in Strict Open XML, in which openpyxl finds no sheets."""
 
@@ -45,17 +46,19 @@ def open_worksheets(
         with _translate_errors():
             archive = stack.enter_context(WorkbookArchive(file, HELD_BYTES_MAX // workbook_count))
             _check_archive(archive, min(limits.bytes_max // workbook_count, UNPACKED_BYTES_MAX))
-            # openpyxl gives either the formulas or their results.
-            formulas = _load_workbook(archive, data_only=False)
-            results = _load_workbook(archive, data_only=True)
             sheets = []
-            for sheet in results.worksheets:
+            for sheet, scan in _load_sheets(archive):
                 is_hidden = sheet.sheet_state != "visible"
-                cell_types = _scan_cell_types(formulas[sheet.title])
-                if "f" in cell_types and not is_hidden:
-                    _check_results(formulas[sheet.title], sheet)
-                if cell_types:
-                    sheets.append(Worksheet(sheet.title, stack.enter_context(closing(_read_lines(sheet))), is_hidden))
+                if scan.uncalculated and not is_hidden:
+                    raise Malformed(
+                        f"sheet {sheet.title}: {scan.uncalculated} has a formula without a result. "
+                        "Open the workbook in Excel and save it again."
+                    )
+                # openpyxl ends a row at the cell that is stored last, unless it is given a width.
+                width = scan.width if scan.has_unordered_cells else None
+                if _count_filled_cells(sheet.iter_rows(max_col=width)) or scan.uncalculated:
+                    lines = stack.enter_context(closing(_read_lines(sheet.iter_rows(max_col=width))))
+                    sheets.append(Worksheet(sheet.title, lines, is_hidden))
         yield sheets
 
 
@@ -71,25 +74,42 @@ def _check_archive(archive: WorkbookArchive, bytes_max: int) -> None:
         )
 
 
-def _load_workbook(archive: WorkbookArchive, *, data_only: bool) -> Any:
-    from openpyxl.reader.excel import ExcelReader  # noqa: PLC0415 - openpyxl would slow down every command
+def _load_sheets(archive: WorkbookArchive) -> Iterator[tuple[Any, XmlScan]]:
+    """Load only cells and number formats. ``load_workbook`` would also reject an odd color, property or print title."""
+    from openpyxl.reader.excel import ExcelReader, ReadOnlyWorksheet  # noqa: PLC0415 - it would slow down every command
 
     warnings.filterwarnings("ignore", module="openpyxl")  # Its warnings can quote a cell.
-    reader = ExcelReader(archive.fp, read_only=True, data_only=data_only, keep_links=False)
+    reader = ExcelReader(archive.fp, read_only=True, data_only=True, keep_links=False)
     reader.archive = archive
-    reader.read()
-    if len(reader.wb.sheetnames) < len(list(reader.parser.find_sheets())):
-        raise zipfile.BadZipFile  # openpyxl skips a sheet whose file is missing.
-    for sheet in reader.wb.worksheets:
-        sheet.reset_dimensions()  # Some programs state too small a size, and openpyxl would stop there.
-    return reader.wb
+    reader.read_manifest()
+    reader.read_strings()
+    reader.read_workbook()
+    if _STYLES in archive.namelist():
+        _load_number_formats(archive.read(_STYLES), reader.wb)
+    for entry, relationship in reader.parser.find_sheets():
+        if "chartsheet" not in relationship.Type:
+            sheet = ReadOnlyWorksheet(reader.wb, entry.name, relationship.target, reader.shared_strings)
+            sheet.sheet_state = entry.state
+            sheet.reset_dimensions()  # Some programs state too small a size, and openpyxl would stop there.
+            yield sheet, archive.scans[relationship.target]
 
 
-def _scan_cell_types(sheet: Any) -> set[str]:
-    """Check a sheet against the limits, and return the types of its nonempty cells. A formula has the type ``f``."""
-    cell_types: set[str] = set()
-    cell_count = char_count = 0
-    for number, row in enumerate(sheet.iter_rows(), start=1):
+def _load_number_formats(styles_xml: bytes, workbook: Any) -> None:
+    from openpyxl.styles.numbers import NumberFormat, NumberFormatList  # noqa: PLC0415
+    from openpyxl.styles.stylesheet import CellStyle, CellStyleList, Stylesheet, fromstring  # noqa: PLC0415
+
+    root = fromstring(styles_xml)
+    formats = [NumberFormat.from_tree(node) for node in root.iterfind("{*}numFmts/{*}numFmt")]
+    styles = [CellStyle(numFmtId=node.get("numFmtId", 0)) for node in root.iterfind("{*}cellXfs/{*}xf")]
+    stylesheet = Stylesheet(numFmts=NumberFormatList(numFmt=formats), cellXfs=CellStyleList(xf=styles or [CellStyle()]))
+    workbook._cell_styles, workbook._number_formats = stylesheet.cell_styles, stylesheet.number_formats
+    workbook._date_formats, workbook._timedelta_formats = stylesheet.date_formats, stylesheet.timedelta_formats
+
+
+def _count_filled_cells(rows: Iterable[Sequence[Any]]) -> int:
+    """Return how many cells of a sheet are not empty, and check the sheet against the limits."""
+    cell_count = filled_count = char_count = 0
+    for number, row in enumerate(rows, start=1):
         cell_count += len(row)
         if number > ROWS_MAX:
             raise build_size_error(f"{ROWS_MAX:,} rows in a sheet")
@@ -103,24 +123,13 @@ def _scan_cell_types(sheet: Any) -> set[str]:
             raise build_size_error(f"{LINE_CHARS_MAX:,} characters in a row")
         if char_count > UNPACKED_BYTES_MAX:
             raise build_size_error(f"{UNPACKED_BYTES_MAX:,} characters in a sheet")
-        cell_types.update(cell.data_type for cell in filled)
-    return cell_types
+        filled_count += len(filled)
+    return filled_count
 
 
-def _check_results(formulas: Any, results: Any) -> None:
-    """Reject a formula that was never calculated. The result of a text formula (``str``) may be empty."""
-    for formula_row, result_row in zip(formulas.iter_rows(), results.iter_rows(), strict=True):
-        for formula, result in zip(formula_row, result_row, strict=True):
-            if formula.data_type == "f" and result.value is None and result.data_type != "str":
-                raise Malformed(
-                    f"sheet {results.title}: Line {formula.row}, column {formula.column_letter} has a formula without a result. "
-                    "Open the workbook in Excel and save it again."
-                )
-
-
-def _read_lines(sheet: Any) -> Generator[str]:
+def _read_lines(rows: Iterable[Sequence[Any]]) -> Generator[str]:
     with _translate_errors():
-        for row in sheet.iter_rows():
+        for row in rows:
             texts = ["" if cell.value is None else format_cell(cell.value, cell.number_format) for cell in row]
             yield "\t".join('"' + text.replace('"', '""') + '"' for text in texts) + "\n" if any(texts) else "\n"
 
@@ -132,4 +141,6 @@ def _translate_errors() -> Iterator[None]:
     except Malformed, MemoryError:
         raise
     except Exception:  # noqa: BLE001 - ZIP, XML and values each fail in many ways, and the errors may quote a cell
-        raise Malformed("The workbook is corrupted or incomplete. Open it in Excel and save it again.") from None
+        raise Malformed(
+            'The workbook is corrupted or incomplete. Open it in Excel and save it again, or save the sheet as "CSV UTF-8".'
+        ) from None

@@ -9,6 +9,7 @@ _ORDINARY_PUNCTUATION: Final = re.compile(
     [’´‐‑] | ‘(?=[A-Zaeiou])                      # O’Neil, Ka‘iulani
     | [–—](?![a-z])                               # Smith–Jones
     | “[^“”]+”                                    # Robert “Bob”
+    | [®™](?!\w) | \s[•·]\s                       # Corner Drug® • Main Street
     | \xa0(?![a-z]) | \xa0(?=(?:del?|da|las?|los|v[ao]n|de[nr]|y)\s)  # A no-break space between words
     """,
     re.VERBOSE,
@@ -23,6 +24,7 @@ _WRONG_LETTER: Final = re.compile(
     | [A-Z][àåæçèêëìîïòôš](?:[A-Z]|\b(?<=[A-Z]{2}.))  # GARCêA
     | \b[àåæçèêëìîïòô][A-Za-z]                    # çlvarez
     | [b-df-hj-np-tv-xz]’(?:a\b|[gnrz]) | D’az    # Garc’a
+    | [A-Za-z][\u0370-\u1cff]                     # Tomᚠ, if áš and a no-break space passed for UTF-8
     | [ÃÅ]\xa0 | Ã[ŠŒŽŸšœž]                       # Š or Î in UTF-8
     """,
     re.VERBOSE,

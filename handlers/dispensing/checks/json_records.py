@@ -15,9 +15,9 @@ from messages.asap.dispensing import COMPOUND, NDC, NO_NDC, SMALL_NUMBER_MAX, Di
 from messages.asap.fields import (
     ANIMAL,
     NO_FINDINGS,
-    PLACEHOLDERS,
     FieldChecks,
     filter_prescriber_findings,
+    may_be_placeholder,
     resolve_species,
 )
 from messages.asap.normalization import compile_padding_pattern, normalize_value
@@ -28,6 +28,7 @@ from messages.asap.validation_errors import Finding
 from messages.asap.values import Memo, canonical_quantity, iso_date
 from messages.dispensation import Dispenser, Patient, Prescriber, Record
 from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
+from messages.values.garbled_names import is_garbled
 from messages.values.identifiers import FIRST_YEAR, normalize_ndc, prescribing_number
 from store.dispensing.dispensations import Content
 from store.dispensing.registrants import Registrant, read_registrant
@@ -232,7 +233,9 @@ def _is_normal_ndc(qualifier: str | None, product_id: str | None, ndc_digits: in
 
 def _is_plausible_patient(patient: Patient) -> bool:
     """Return whether a patient has a real name, a complete ID if any, and an animal's name exactly if it is an animal."""
-    if patient.last_name.upper() in PLACEHOLDERS or patient.first_name.upper() in PLACEHOLDERS:
+    if may_be_placeholder(patient.last_name) or may_be_placeholder(patient.first_name):
+        return False
+    if is_garbled(patient.last_name) or is_garbled(patient.first_name) or is_garbled(patient.middle_name or ""):
         return False
     if (patient.id_qualifier or patient.id_jurisdiction) and not (patient.id and patient.id_qualifier):
         return False

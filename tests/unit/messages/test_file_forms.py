@@ -159,6 +159,7 @@ def test_a_workbook_is_refused_with_its_cause_and_without_a_value(cause, monkeyp
         "<c><f>1+1</f></c>",
         "<c r='B2'>\n <f>1+1</f>\n <v></v>\n</c>",
         '<c r="B2"><f t="shared" si="0"/></c>',
+        '<c r="B2" t="str"><f>TEXT(A2,"0")</f></c>',
     ],
 )
 def test_a_formula_without_a_result_is_found_however_it_is_written(cell):
@@ -169,6 +170,42 @@ def test_a_formula_without_a_result_is_found_however_it_is_written(cell):
 def test_the_result_of_a_formula_may_be_zero_or_an_empty_text():
     (row,) = rows_of(with_row('<row><c><f>1-1</f><v>0</v></c><c t="str"><f>""</f><v/></c></row>'))
     assert row.cells[:2] == ["0", ""]
+
+
+@pytest.mark.parametrize("order", ["DAB", "ADB", "BAD"])
+def test_the_cells_of_a_row_may_be_stored_in_any_order(order):
+    cells = "".join(f'<c r="{column}2"><v>{ord(column)}</v></c>' for column in order)
+    (row,) = rows_of(with_row(f'<row r="2">{cells}</row>'))
+    assert (row.cells, row.is_whole) == (["65", "66", "", "68"], True)
+
+
+PRINT_TITLES = (
+    b'<definedNames><definedName name="_xlnm.Print_Titles" localSheetId="0">#N/A</definedName></definedNames>'
+)
+
+
+@pytest.mark.parametrize(
+    ("part", "old", "new"),
+    [
+        ("xl/styles.xml", b"</fills>", b"<fill/></fills>"),
+        ("xl/styles.xml", b'<color theme="1"', b'<color rgb="#FFCC00"'),
+        ("xl/styles.xml", b'<family val="2"', b'<family val="34"'),
+        ("xl/styles.xml", b"</cellXfs>", b'<xf><alignment vertical="middle"/></xf></cellXfs>'),
+        ("xl/workbook.xml", b"<definedNames />", PRINT_TITLES),
+        ("docProps/core.xml", b"</dcterms:created>", b"?</dcterms:created>"),
+        ("docProps/custom.xml", b"", b"<Properties><property/></Properties>"),
+    ],
+)
+def test_the_decoration_of_a_workbook_does_not_matter(part, old, new):
+    def format_zip_code(book):
+        book["S1"]["B2"].number_format = "00000"
+
+    content = workbook([HEADER, ["Al", 6103, date(1970, 1, 31)]], change=format_zip_code)
+    assert rows_of(edited(content, old, new, part))[0].cells == ["Al", "06103", "1970-01-31", ""]
+
+
+def test_a_chart_sheet_is_skipped():
+    assert len(rows_of(workbook(TABLE, change=lambda book: book.create_chartsheet()))) == 1
 
 
 def test_strict_open_xml_is_named():

@@ -7,8 +7,7 @@ import pytest
 
 from messages.errors import Invalid, Malformed
 from messages.files.archives import ArchiveLimits, open_members
-from messages.files.tables import Layout, Table
-from messages.files.text import LINE_CHARS_MAX, decode_file, read_lines
+from messages.files.tables import LINE_CHARS_MAX, Layout, Table, read_lines
 from tests.helpers.archives import zipped
 
 PEOPLE = Layout("a list of people", ("name", "zip_code"), ("town",))
@@ -29,6 +28,9 @@ FORMS = {
     **{repr(end): CLEAN.replace("\n", end).encode() for end in ("\r\n", "\r", "\n\n", "\n,,\n")},
     "mixed": CLEAN.encode().replace("Š".encode(), b"\x8a"),
     "mixed with a mark": CLEAN.encode("utf-8-sig").replace("Š".encode(), b"\x8a"),
+    "zero bytes for empty texts": CLEAN.replace(",\n", ",\0\n").encode("cp1252"),
+    "joined": b"name,zip_code,town\n\x8aimek,06103,Hartford\n"
+    + "name,zip_code,town\nPeña,06901,\n".encode("utf-8-sig"),
     "title": f"People, by name\n\n{CLEAN}".encode(),
     "footer without a line break": f"{CLEAN}(2 rows)".encode(),
     "header twice": f"{CLEAN}name,zip_code,town\n".encode(),
@@ -44,14 +46,13 @@ def test_every_usual_form_gives_the_same_cells(form, layout):
     assert [(row.cells, row.is_whole) for row in rows_of(FORMS[form], layout)] == [(cells, True) for cells in CELLS]
 
 
-def test_utf8_is_repaired_only_in_a_file_that_mixes_encodings():
-    assert decode_file(b"O\x92Neil " + "Peña MUÑOZ".encode()) == "O\u2019Neil Peña MUÑOZ"
-    assert decode_file("PeÃ±a".encode()) == "PeÃ±a"
-
-
-def test_a_mixed_file_that_cannot_be_read_names_the_cause():
-    with pytest.raises(Malformed, match=r"mix encodings\. Save it as UTF-8"):
-        decode_file(b"Pe\xf1a " + "GARCÍA".encode())
+@pytest.mark.parametrize("line_end", ["\n", "\r\n", "\r"])
+@pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16"])
+def test_a_block_may_end_anywhere(encoding, line_end, monkeypatch):
+    lines = [f"{word},1{line_end}" for word in ("JOSÉ’S", "Šimek", "O’Neil", "")] * 5
+    for block_bytes in range(10, 40):
+        monkeypatch.setattr("messages.files.text._BLOCK_BYTES", block_bytes)
+        assert list(read_lines(io.BytesIO("".join(lines).encode(encoding)))) == lines
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "cp1252", "utf-16-le"])
@@ -94,8 +95,9 @@ REFUSED = {
     "larger than 2,097,152": zipped({"a": b" " * (LIMITS.bytes_max + 1)}),
     "or uncompressed": gzip.compress(b" " * (LIMITS.bytes_max + 1)),
     "Line 1 has more": b"x" * (LINE_CHARS_MAX + 1),
-    "UTF-16": CLEAN.encode("utf-16")[:-1],
-    "null byte": CLEAN.encode() + b"\0\0",
+    "Line 3 ends in the middle of a character": CLEAN.encode("utf-16")[:-1],
+    "Line 4 contains a null byte": CLEAN.encode() + b"\0\0",
+    "name of a file in the archive": zipped({"Peña.csv": CLEAN}).replace("Peña".encode(), b"Pe\xf1as"),
 }
 
 

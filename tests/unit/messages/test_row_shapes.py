@@ -6,8 +6,7 @@ from itertools import count, islice
 import pytest
 
 from messages.errors import Invalid, Malformed
-from messages.files.tables import Layout, Table
-from messages.files.text import LINE_CHARS_MAX, read_lines
+from messages.files.tables import LINE_CHARS_MAX, Layout, Table, read_lines
 
 LAYOUT = Layout("a list", ("id", "name"), ("street", "npi", "animal"))
 HEADER = "id,name,street,npi,animal"

@@ -32,11 +32,12 @@ def workbook(*sheets, change=lambda book: None):
     return file.getvalue()
 
 
-def edited(content, old, new):
+def edited(content, old, new, part=SHEET):
     with zipfile.ZipFile(io.BytesIO(content)) as archive:
         parts = {name: archive.read(name) for name in archive.namelist()}
-    assert old in parts[SHEET]
-    return zipped(parts | {SHEET: parts[SHEET].replace(old, new)})
+    xml = parts.get(part, b"")
+    assert old in xml
+    return zipped(parts | {part: xml.replace(old, new)})
 
 
 def with_row(row):

@@ -355,6 +355,15 @@ def test_a_garbled_name_is_imported_with_a_warning(tmp_path):
     assert [(warning.field, "encoding" in warning.text) for _, warning in batch.warnings] == [("last_name", True)]
 
 
+@pytest.mark.parametrize(("name", "warned"), [("Kim Pe–a", ["name"]), ("Farmacia Mu¤oz", ["name"]), ("Peña Drug®", [])])
+@pytest.mark.parametrize("sheet", [DISPENSERS, LICENSES], ids=lambda sheet: sheet.name)
+def test_a_garbled_name_of_a_pharmacy_or_licensee_gets_a_warning(tmp_path, sheet, name, warned):
+    row = sheet.batch.model_validate_json(sheet.batch.sample).rows[0]
+    cells = dict(zip(sheet.header, sheet.format_row(row), strict=True)) | {"name": name}
+    (batch,) = SheetReader(sheet, ColumnMap(), UTC).batches(spreadsheet(tmp_path / "table.csv", [cells]))
+    assert [warning.field for _, warning in batch.warnings] == warned
+
+
 @pytest.mark.parametrize("sheet", [ACCOUNTS, DELEGATES, DISPENSERS, LICENSES, REVIEWS], ids=lambda sheet: sheet.name)
 def test_an_import_reads_what_an_export_writes(tmp_path, sheet):
     message = sheet.batch.model_validate_json(sheet.batch.sample.replace("Example Office", "=Example"))

@@ -155,6 +155,8 @@ CASES: list[tuple[str, dict[str, Any], list[tuple[str, str, str]]]] = [
     ("R26", {"patient": {"species": "02"}}, [("R26", "warning", "patient.animal_name")]),
     ("R27", {"patient": {"first_name": "Unknown"}}, [("R27", "warning", "patient.first_name")]),
     ("R27 last name", {"patient": {"last_name": "PATIENT"}}, [("R27", "warning", "patient.last_name")]),
+    ("R27 symbols", {"patient": {"last_name": "########"}}, [("R27", "warning", "patient.last_name")]),
+    ("R27 garbled", {"patient": {"middle_name": "Mu¤oz"}}, [("R27", "warning", "patient.middle_name")]),
     ("R27 prescriber", {"prescriber": {"last_name": "Test"}}, [("R27", "warning", "prescriber.last_name")]),
 ]  # fmt: skip
 PARAMETERS = pytest.mark.parametrize(
