@@ -20,6 +20,7 @@ from pathlib import Path
 from pydantic import ValidationError
 
 from messages.errors import Invalid
+from messages.files import presence
 from messages.mail import UNDEFINED_STATUS, MailBounced, correct_status, is_mailbox_gone, is_unknown_to_microsoft
 from messages.message import normalize_address
 
@@ -45,8 +46,10 @@ class Failure:
 
 def list_email_files(folder: Path) -> list[Path]:
     """Return the email files in a folder. In a Maildir, ``tmp`` is skipped, because its files are not complete yet."""
-    directories = [directory for directory in (folder / "cur", folder / "new") if directory.is_dir()] or [folder]
-    files = [file for directory in directories for file in sorted(directory.iterdir()) if file.is_file()]
+    directories = [directory for directory in (folder / "cur", folder / "new") if presence.is_dir(directory)] or [
+        folder
+    ]
+    files = [file for directory in directories for file in sorted(directory.iterdir()) if presence.is_file(file)]
     return [file for file in files if not file.name.startswith(".") and file.suffix != ".lock"]
 
 

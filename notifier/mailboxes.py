@@ -20,6 +20,7 @@ from pathlib import Path
 from typing import IO
 
 from messages.errors import Transient
+from messages.files import presence
 from notifier.delivery_reports import EMAIL_BYTES_READ_MAX
 
 _HEADER = re.compile(rb"[!-9;-~]+:|>From ")
@@ -126,7 +127,7 @@ def _is_single_email_file(file: Path) -> bool:
 
 
 def _may_be_mbox(file: Path) -> bool:
-    if _is_single_email_file(file) or not file.is_file():
+    if _is_single_email_file(file) or not presence.is_file(file):
         return False
     with file.open("rb") as stream:
         first_bytes = stream.read(EMAIL_BYTES_READ_MAX).removeprefix(BOM_UTF8).lstrip()[:5]

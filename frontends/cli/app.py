@@ -24,6 +24,7 @@ from frontends.command_support.terminal import print_stderr
 from frontends.local.site_file import with_running_site_settings
 from messages.envelope import MESSAGE_ID_BYTES_MAX
 from messages.errors import AuditKeyMissing, Misconfigured, PmpError, Transient
+from messages.files import presence
 from messages.values.date_display import read_datetime
 from messages.values.suggestions import ask_if_meant, suggest_names
 from messages.values.typed import read_date
@@ -88,6 +89,11 @@ def _run_command(argv: Sequence[str]) -> int:
     except PmpError as error:
         print_stderr(f"pmp: {error}")
         return exit_code(error)
+    except OSError as error:
+        if error.filename is None or isinstance(error, FileNotFoundError):
+            raise
+        print_stderr(f"pmp: {error.filename} cannot be accessed: {error.strerror}.")
+        return EXIT_CONFIGURATION
     return result if isinstance(result, int) else EXIT_OK
 
 
@@ -208,7 +214,7 @@ async def open_store_of_any_version(settings: Settings) -> AsyncIterator[Store]:
         Misconfigured: there is no store yet.
     """
     location = settings.store.get_secret_value()
-    if not is_postgres(location) and not Path(location).is_file():  # noqa: ASYNC240 - one look, before anything runs
+    if not is_postgres(location) and not presence.is_file(Path(location)):
         raise Misconfigured(
             "The database does not exist. Check PMP_STORE, restore a backup, or create it with `pmp migrate`."
         )

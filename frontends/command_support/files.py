@@ -73,7 +73,7 @@ def check_writable(file: Path, *, must_be_new: bool = False) -> None:
         _probe_new_file(file)
     elif must_be_new:
         raise _FileError(f"{file} already exists, and this command does not overwrite files. Choose another file name.")
-    elif not os.path.exists(file):  # noqa: PTH110 - unlike ``Path.exists``, it never raises an error
+    elif not file.exists():
         _probe_new_file(Path(os.path.realpath(file)))  # Opening a dangling link would create its target.
     elif not file.is_fifo():  # Closing a pipe would tell its reader that the output has ended.
         _probe_existing_file(file)

@@ -14,6 +14,7 @@ from pydantic import SecretStr
 from frontends.local.private import write_owner_only_file
 from handlers.secrets import new_private_key
 from messages.errors import Misconfigured
+from messages.files import presence
 from workers.settings import Settings
 from workers.settings.warnings import IF_KEY_LOST
 
@@ -51,7 +52,7 @@ def with_store_keys(settings: Settings, local: Path) -> Settings:
     updates = {}
     for setting, file in (("audit_keys", local / AUDIT_KEY), ("report_keys", local / REPORT_KEY)):
         keys: dict[str, SecretStr] = getattr(settings, setting)
-        if KEY_ID not in keys and file.is_file():
+        if KEY_ID not in keys and presence.is_file(file):
             key = _read_key(file)
             updates[setting] = keys | {KEY_ID: SecretStr(key)}
     return settings.model_copy(update=updates)

@@ -6,6 +6,7 @@ from frontends.local.keys import AUDIT_KEY, KEY_ID, SEALING_KEY
 from frontends.local.private import Say
 from frontends.local.sample_site import is_new_store
 from messages.errors import Misconfigured
+from messages.files import presence
 from store.contract import Store
 from workers.operator_tools import key_uses
 from workers.settings import Settings
@@ -38,7 +39,7 @@ async def refuse_lost_key_files(store: Store, settings: Settings, local: Path, s
 def _list_missing_files(settings: Settings, key_folder: Path) -> dict[str, Path]:
     """Return the folder's missing key files, by the setting that has no key without them."""
     missing_files = {}
-    if not settings.sealing_keys and not (key_folder / SEALING_KEY).exists():
+    if not settings.sealing_keys and not presence.exists(key_folder / SEALING_KEY):
         missing_files[key_uses.SEALING_SETTING] = key_folder / SEALING_KEY
     # Unlike the sealing key, the folder's audit key has already been loaded into the settings.
     if not settings.audit_keys:

@@ -17,6 +17,7 @@ from pathlib import Path
 from frontends.local.container import Volume, is_docker_available, run_container
 from frontends.local.private import Node, Say, run_private_server, write_owner_only_file
 from messages.errors import Misconfigured
+from messages.files import presence
 
 IMAGE = "rabbitmq:4.2-management"  # RabbitMQ opens the data of a kept volume only if no release series is skipped
 DATA_IN_IMAGE = "/var/lib/rabbitmq"
@@ -88,7 +89,7 @@ def private_rabbitmq(say: Say, *, kept: Path | None = None) -> Iterator[Broker]:
         yield Broker(url, os.environ.get("PMP_MANAGEMENT_URL"), description)
         return
     volume = _read_volume_name(kept)
-    has_node_data = kept is not None and (kept / "data").is_dir()
+    has_node_data = kept is not None and presence.is_dir(kept / "data")
     if _should_try_docker(has_volume=bool(volume), has_node_data=has_node_data):
         with _run_in_docker(say, kept) as broker:
             if broker is not None:
@@ -158,7 +159,7 @@ def _run_in_docker(say: Say, folder: Path | None) -> Iterator[Broker | None]:
 
 def _read_volume_name(folder: Path | None) -> str:
     """Return the name of the site's volume. It is empty if the site never ran in Docker."""
-    return (folder / "volume").read_text().strip() if folder is not None and (folder / "volume").is_file() else ""
+    return (folder / "volume").read_text().strip() if folder and presence.is_file(folder / "volume") else ""
 
 
 @contextmanager

@@ -15,6 +15,7 @@ from frontends.local.keys import KEY_ID, SEALING_KEY, read_sealing_key, with_sto
 from frontends.local.portal_user import PORTAL_USER, with_portal_user
 from frontends.local.private import write_owner_only_file
 from handlers.program.publishers import build_full_permissions
+from messages.files import presence
 from workers.settings import Settings
 from workers.settings.required import with_local_transport
 
@@ -47,7 +48,7 @@ def with_running_site_settings(settings: Settings, local: Path = LOCAL, *, is_po
 
 def _read_variables(file: Path) -> Mapping[str, str]:
     """Return the variables of the site file. There are none unless a site is running."""
-    if not file.is_file():
+    if not presence.is_file(file):
         return {}
     lines = (line.partition("=") for line in file.read_text().splitlines() if not line.startswith("#"))
     return {name: value for name, _, value in lines}
@@ -81,7 +82,7 @@ def _with_site_portal(settings: Settings, variables: Mapping[str, str], *, is_po
 
 def _with_site_keys(settings: Settings, local: Path) -> Settings:
     """Add the folder's keys. The sealing key comes last, or ``with_store_keys`` would take it for a configured one."""
-    if settings.sealing_keys or not (local / SEALING_KEY).is_file():
+    if settings.sealing_keys or not presence.is_file(local / SEALING_KEY):
         return with_store_keys(settings, local)
     sealing_keys = {KEY_ID: SecretStr(read_sealing_key(local / SEALING_KEY))}
     return with_store_keys(settings, local).model_copy(update={"sealing_keys": sealing_keys})

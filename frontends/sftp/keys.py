@@ -9,6 +9,7 @@ from cryptography.hazmat.primitives.asymmetric import ec
 from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption, PrivateFormat
 
 from messages.errors import Misconfigured
+from messages.files import presence
 from messages.files.syncing import write_atomically
 
 _ECDSA = "ecdsa-sha2-nistp256"
@@ -22,7 +23,7 @@ def host_keys(file: Path) -> Sequence[asyncssh.SSHKey]:
         Misconfigured: the file cannot be made or read.
     """
     try:
-        if not file.exists():
+        if not presence.exists(file):
             _make_host_keys(file)
         keys = asyncssh.read_private_key_list(file, unsafe_skip_rsa_key_validation=True)  # The file is our own.
     except OSError as error:

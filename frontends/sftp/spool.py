@@ -23,6 +23,7 @@ from typing import Final
 from pydantic import TypeAdapter, ValidationError
 
 from messages.errors import Misconfigured
+from messages.files import presence
 from messages.files.syncing import sync, write_atomically
 from messages.files.uploads import is_unfinished
 from workers.infrastructure.disks import describe_low_space
@@ -149,7 +150,7 @@ def open_spool(folder: Path, bytes_max: int, now: Callable[[], datetime]) -> Ite
             ) from None
         for file in folder.glob(_UPLOAD_FILES):
             is_unfinished_record = file.suffix == ".new"
-            is_uncommitted_data = file.suffix == ".data" and not file.with_suffix(".json").exists()
+            is_uncommitted_data = file.suffix == ".data" and not presence.exists(file.with_suffix(".json"))
             if is_unfinished_record or is_uncommitted_data:
                 file.unlink()
         yield Spool(folder, bytes_max, now)
@@ -252,7 +253,7 @@ class Spool:
     def drop_deleted_entries(self) -> None:
         """Drop the uploads whose record an operator has deleted from the directory."""
         for entry in self.entries():
-            if not self._record_path(entry.id).exists():
+            if not presence.exists(self._record_path(entry.id)):
                 self.remove(entry)
 
     def check_folder(self) -> str | None:

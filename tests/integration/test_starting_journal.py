@@ -9,6 +9,9 @@ from aio_pika.exceptions import ChannelNotFoundEntity
 
 from messages.errors import BrokerAway
 from workers.broker.connection import connected
+from workers.broker.declare import declare
+from workers.broker.management import Management, parse_vhost
+from workers.broker.topology import DEAD, JOURNAL, plan_topology
 from workers.factory import now
 from workers.recovery._journal_reader import JournalReader
 from workers.recovery.journal_checkpoints import JournalCheckpoints, NoJournal
@@ -50,3 +53,23 @@ async def test_a_returned_checkpoint_ends_only_a_deleted_journal(amqp_url, is_de
 async def test_a_recovery_goes_without_only_a_deleted_journal(amqp_url, is_declared):
     with pytest.raises(BrokerAway, match="not ready") if is_declared else nullcontext():
         assert await JournalReader(Mock(clock=now), amqp_url, "test").read_entries(None, on_message=AsyncMock()) is None
+
+
+@pytest.mark.parametrize("queue", [JOURNAL, DEAD])
+async def test_a_declaration_waits_a_while_for_a_starting_queue(rabbitmq, amqp_url, monkeypatch, queue):
+    management = Management(rabbitmq.management_url, parse_vhost(amqp_url))
+    declare_queue, refusals = Channel.declare_queue, [STARTING] * 3
+
+    async def declare_when_started(channel, name, **options):
+        if name == queue and refusals:
+            raise refusals.pop()
+        return await declare_queue(channel, name, **options)
+
+    monkeypatch.setattr(Channel, "declare_queue", declare_when_started)
+    with monkeypatch.context() as impatient:
+        impatient.setattr("workers.broker.declare.QUEUE_WAIT_SECONDS", 0)
+        with pytest.raises(BrokerAway, match="queue is unavailable"):
+            await declare(amqp_url, management, plan_topology(), journal=True)
+    assert await declare(amqp_url, management, plan_topology(), journal=True)
+    assert not refusals
+    assert await declare(amqp_url, management, plan_topology(), journal=True) == ()

@@ -7,17 +7,22 @@ from dataclasses import dataclass
 from typing import Literal
 
 from aio_pika.abc import AbstractChannel, AbstractConnection
-from aio_pika.exceptions import AMQPConnectionError, ChannelClosed, ChannelPreconditionFailed
+from aio_pika.exceptions import AMQPConnectionError, ChannelClosed, ChannelNotFoundEntity, ChannelPreconditionFailed
+from tenacity import stop_after_delay
 
 from messages.errors import BrokerAway, Misconfigured
 from workers.broker.connection import connected
 from workers.broker.management import Management
+from workers.broker.routing import is_queue_missing
 from workers.broker.snapshot import BrokerState
 from workers.broker.topology import JOURNAL, JOURNAL_ARGUMENTS, Plan, Policy, journal_bindings, journal_policy
+from workers.infrastructure.retry import retrying
 
 CONNECT_SECONDS = 10.0
 DECLARE_SECONDS = 60.0
 """For all declarations together. A quorum queue needs about 50 ms to elect its leader."""
+QUEUE_WAIT_SECONDS = 30.0
+"""A broker that has just started accepts connections before its queues are ready."""
 
 NO_MANAGEMENT = (
     "Creating policies requires RabbitMQ's management API. Set PMP_MANAGEMENT_URL, or import "
@@ -37,6 +42,10 @@ class Change:
         return f"{self.verb} {self.what} {self.name}"
 
 
+class _QueueUnavailable(BrokerAway):
+    """A queue exists, but its process or its node is not running."""
+
+
 async def declare(
     url_or_connection: str | AbstractConnection,
     management: Management | None,
@@ -53,7 +62,7 @@ async def declare(
 
     Raises:
         Misconfigured: there is no management API, a permission is missing, or something has the name but another type.
-        BrokerAway: the broker does not answer.
+        BrokerAway: the broker does not answer, or a queue stays unavailable.
     """
     if management is None:
         raise Misconfigured(NO_MANAGEMENT)
@@ -61,6 +70,19 @@ async def declare(
     has_journal = _needs_journal(plan, broker, journal=journal)
     # The changes are listed first, from the snapshot. Declaring something that already exists has no effect.
     planned_changes = _list_changes(plan, broker, has_journal=has_journal)
+    retry = retrying(_QueueUnavailable, stop=stop_after_delay(QUEUE_WAIT_SECONDS), max_seconds=2)
+    await retry(_declare_once, url_or_connection, management, plan, broker, has_journal=has_journal)
+    return planned_changes
+
+
+async def _declare_once(
+    url_or_connection: str | AbstractConnection,
+    management: Management,
+    plan: Plan,
+    broker: BrokerState,
+    *,
+    has_journal: bool,
+) -> None:
     try:
         async with asyncio.timeout(DECLARE_SECONDS), _open_channel(url_or_connection) as channel:
             for exchange in plan.exchanges:
@@ -78,12 +100,13 @@ async def declare(
             f"Delete it, then declare the topology again. RabbitMQ reported: {error}"
         ) from error
     except ChannelClosed as error:
+        if isinstance(error, ChannelNotFoundEntity) and not is_queue_missing(error):
+            raise _QueueUnavailable(f"A queue is unavailable. Try again later. RabbitMQ reported: {error}") from error
         raise Misconfigured(f"RabbitMQ rejected the declaration: {error}") from error
     except (AMQPConnectionError, TimeoutError) as error:
         raise BrokerAway(
             f"The connection to RabbitMQ was lost while declaring the topology ({type(error).__name__})."
         ) from error
-    return planned_changes
 
 
 async def changes(management: Management | None, plan: Plan, *, journal: bool | None = False) -> tuple[Change, ...]:

@@ -11,6 +11,7 @@ from pathlib import Path
 from handlers.program.roles import MissingRole, load_roles
 from handlers.program.roles_in_use import refuse_missing_roles
 from messages.errors import Misconfigured, PmpError
+from messages.files import presence
 from store.contract import Transaction, is_postgres
 from store.dispensing import publishers
 from store.engines import age
@@ -116,4 +117,4 @@ async def _read_if_created[T](settings: Settings, unit: Callable[[Transaction], 
 def _database_exists(settings: Settings) -> bool:
     """Return False if opening the store would create a SQLite file."""
     location = settings.store.get_secret_value()
-    return is_postgres(location) or Path(location).exists()
+    return is_postgres(location) or presence.exists(Path(location))

@@ -51,8 +51,7 @@ def find_unmoved_database(file_values: Mapping[str, Any]) -> Path | None:
     if not folder or not isinstance(location, str) or find_origin(("store",), file_values) != "file":
         return None
     database = Path(folder, _DATABASE)
-    # Unlike ``Path.is_file``, this does not raise an error if the user may not enter the folder.
-    if not os.path.isfile(database) or not database.stat().st_size:  # noqa: PTH113
+    if not database.is_file() or not database.stat().st_size:  # A folder that is closed to the user is not in service.
         return None
     if os.path.realpath(location) == os.path.realpath(database) or is_retired_file(database):
         return None
@@ -69,7 +68,7 @@ def find_fallback_mail_folder(file_values: Mapping[str, Any]) -> Path | None:
     if not folder or not isinstance(location, str) or find_origin(("mail_folder",), file_values) != "file":
         return None
     fallback = Path(folder, _MAIL_FOLDER)
-    return fallback if os.path.isdir(fallback) and not can_write_to(Path(location)) else None  # noqa: PTH112
+    return fallback if fallback.is_dir() and not can_write_to(Path(location)) else None
 
 
 def _explain_move(database: Path) -> str:

@@ -12,6 +12,7 @@ from pydantic.fields import FieldInfo
 from pydantic_settings import EnvSettingsSource
 
 from messages.errors import Malformed, Misconfigured
+from messages.files import presence
 from messages.files.documents import parse_pasted_toml
 
 if TYPE_CHECKING:
@@ -66,7 +67,7 @@ def read_file(file: Path) -> Mapping[str, Any]:
         Misconfigured: the file cannot be read or is not TOML. The error says where the mistake is.
     """
     try:
-        return parse_pasted_toml(file.read_bytes()) if file.is_file() else {}
+        return parse_pasted_toml(file.read_bytes()) if presence.is_file(file) else {}
     except OSError as error:
         raise Misconfigured(f"The settings file {file} cannot be read: {error.strerror}.") from None
     except Malformed as error:

@@ -6,6 +6,7 @@ from enum import Enum, auto
 from pathlib import Path
 
 from messages.errors import PmpError
+from messages.files import presence
 from store.contract import Store, is_postgres
 from store.engines import age
 from store.recovery import comparison, journal, unrouted
@@ -34,10 +35,11 @@ class _Recovery(Enum):
 async def examine_recovery(settings: Settings) -> list[Finding]:
     """Return a finding if the journal has work that the database lacks, or if that is unknown."""
     location = settings.store.get_secret_value()
-    is_missing = not is_postgres(location) and not Path(location).exists()  # noqa: ASYNC240 - a single quick check
-    if is_missing or not settings.private_keys():
+    if not settings.private_keys():
         return []
     try:
+        if not is_postgres(location) and not presence.exists(Path(location)):
+            return []
         async with open_store(settings) as store:
             recovery = await _assess_recovery(settings, store)
     except (PmpError, OSError) as error:

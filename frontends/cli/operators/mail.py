@@ -17,6 +17,7 @@ from frontends.command_support.files import open_for_writing
 from frontends.command_support.terminal import print_stderr
 from handlers.program.dates import format_local_datetime
 from messages.errors import Misconfigured, Permanent
+from messages.files import presence
 from messages.message import normalize_address
 from messages.values.suggestions import ask_if_meant, suggest_names
 from notifier.address import normalize_mailbox
@@ -87,7 +88,7 @@ def show(
     if not (mail_id or to or template):
         raise WrongUse("Choose an email by its ID, --to or --template. Run `pmp mail list` to see all emails.")
     folder = load_site_settings().mail_folder
-    if not folder.is_dir():
+    if not presence.is_dir(folder):
         raise Misconfigured("The mail folder does not exist. Check PMP_MAIL_FOLDER.")
     mails = _find_emails(folder, to=to, template=template)
     mail = _choose_by_id(mails, mail_id) if mail_id else _choose_newest(mails)

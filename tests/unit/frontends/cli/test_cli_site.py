@@ -12,6 +12,7 @@ from handlers.secrets import Vault
 from messages.sealing_key import SealingKey
 from notifier.catalog import load_catalog
 from notifier.folder import read_folder
+from tests.helpers.closed_folders import closed_to_this_user
 from tests.unit.frontends.cli.filled_store import Pmp
 from workers.settings import load_settings
 from workers.settings.descriptions import mask_url
@@ -108,16 +109,22 @@ def test_a_file_that_was_named_must_be_one(
     assert (code, expected in err, "s3cret" in err) == (78, True, False)
 
 
-def test_a_settings_folder_that_is_closed_to_the_user_is_no_bug(site, pmp, monkeypatch):
-    def is_file(path, original=Path.is_file):  # Root may open every folder.
-        if path.parent.name == "closed":
-            raise PermissionError(13, "Permission denied")
-        return original(path)
-
-    monkeypatch.setattr(Path, "is_file", is_file)
-    monkeypatch.setenv("PMP_SETTINGS_FILE", "closed/site.toml")
-    code, _, err = pmp("settings")
-    assert (code, "cannot be read: Permission denied" in err) == (78, True)
+@pytest.mark.parametrize(
+    ("variable", "path", "command"),
+    [
+        ("PMP_SETTINGS_FILE", "closed/site.toml", "settings"),
+        ("PMP_STORE", "closed/pmp.db", "status"),
+        ("PMP_MAIL_FOLDER", "closed/mail", "mail show 1"),
+        ("PMP_MAIL_FOLDER", "closed", "mail list"),
+    ],
+)
+def test_a_closed_folder_is_not_reported_as_a_missing_file(site, pmp, monkeypatch, variable, path, command):
+    Path("closed").mkdir()
+    monkeypatch.setenv(variable, path)
+    assert "Permission denied" not in pmp(*command.split())[2]
+    with closed_to_this_user(Path("closed")):
+        code, _, err = pmp(*command.split())
+    assert (code, path in err, "Permission denied" in err, "does not exist" in err) == (78, True, True, False)
 
 
 def test_a_mistyped_variable_is_told(site: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -17,7 +17,9 @@ from frontends.sftp.keys import host_keys, public_key
 from frontends.sftp.spool import list_entries, open_spool
 from messages.errors import BrokerAway, Malformed, Misconfigured, NotAuthorised
 from messages.files.uploads import derive_message_id
+from tests.helpers.closed_folders import closed_to_this_user
 from tests.helpers.sftp_server import CLIENT_KEY, HOST_KEY, Broker, put, served
+from workers.factory import now
 from workers.settings import load_settings
 from workers.settings.descriptions import format_value
 
@@ -133,6 +135,15 @@ async def test_each_upload_is_one_message_also_after_a_crash(tmp_path):
     first, after_crash, after_upgrade, again = (message_id for *_, message_id in broker.sent)
     assert first == after_crash != again
     assert after_upgrade == derive_message_id("a.dat", b"TH*") != again
+
+
+async def test_an_upload_stays_if_its_record_cannot_be_looked_up(tmp_path):
+    async with served(tmp_path, Broker(refusals={"a.dat": BrokerAway("away")})) as server, server.client() as sftp:
+        await put(sftp, "CT/a.dat")
+    with open_spool(tmp_path, 1_000_000, now) as spool:
+        with closed_to_this_user(tmp_path), pytest.raises(PermissionError):
+            spool.drop_deleted_entries()
+        assert len(spool.entries()) == 1
 
 
 @pytest.mark.long
