@@ -1,4 +1,4 @@
-"""Decode message bodies into pydantic models, and encode them. An invalid message is rejected with the reason.
+"""Decode message bodies into pydantic models. An invalid message is rejected with the reason.
 
 Bodies are JSON, except for pharmacies' files, which are in the ASAP format. Errors never contain values, which may be
 patient data.
@@ -7,80 +7,25 @@ patient data.
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable
 from dataclasses import dataclass
 from datetime import date
 from decimal import Decimal
-from types import MappingProxyType, NoneType
-from typing import TYPE_CHECKING, Any, cast
+from types import NoneType
 
 from pydantic import BaseModel, ValidationError
-from pydantic_core import ErrorDetails, from_json
 
-from messages.envelope import ASAP, JSON, Envelope
+from messages.encoding import encode, list_client_bodies
+from messages.envelope import ASAP, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
+from messages.field_faults import fault_of, safe_field_name, translate_validation_error
 from messages.files.archives import is_archive
 from messages.files.documents import build_json_error, convert_json_to_utf8
 from messages.files.gunzip import gunzip
-from messages.message import STORED, Message, field_names, find_model
-from messages.values.field_hints import list_field_hints
-
-if TYPE_CHECKING:  # Every client imports this module, and these two load half of all models.
-    from messages.credential import CredentialRosterReceived
-    from messages.dispensation import DispensationFileSubmitted
+from messages.message import RECEIVED, STORED, Message, field_names, find_model
 
 __all__ = ["Limits", "decode", "encode", "fault_of", "list_client_bodies", "safe_field_name", "unpacked_size"]
 
-# For each error of pydantic: our own code, which never changes, and the text for the sender.
-_ERROR_TEXTS: Mapping[str, tuple[str, str]] = MappingProxyType(
-    {
-        "missing": ("missing", "is missing"),
-        "extra_forbidden": (
-            "unknown_field",
-            "is not a field of this message type; it is at position {place} in its object",
-        ),
-        "not_sealed": ("not_sealed", "seal the {name} (see `pmp keys public`)"),
-        "literal_error": ("not_allowed", "must be one of: {allowed}"),
-        "wrong_format": ("wrong_format", "{advice}"),
-        "string_type": ("wrong_type", "must be a string"),
-        "bytes_type": ("wrong_type", "must be a Base64 string"),
-        "bytes_invalid_encoding": ("wrong_format", "must be a Base64 string"),
-        "int_type": ("wrong_type", "must be a whole number"),
-        "bool_type": ("wrong_type", "must be true or false"),
-        "tuple_type": ("wrong_type", "must be a list"),
-        "list_type": ("wrong_type", "must be a list"),
-        "model_type": ("wrong_type", "must be an object"),
-        "decimal_type": ("wrong_type", "must be a number"),
-        "decimal_parsing": ("wrong_type", "must be a number"),
-        "finite_number": ("wrong_type", "must be a number"),
-        "date_type": ("wrong_format", "must be a date like 2026-01-31"),
-        "date_parsing": ("wrong_format", "must be a date like 2026-01-31"),
-        "datetime_type": ("wrong_format", "must be a date and time like 2026-01-31T10:00:00Z"),
-        "datetime_parsing": ("wrong_format", "must be a date and time like 2026-01-31T10:00:00Z"),
-        "timezone_aware": ("wrong_format", "must include a time zone, like 2026-01-31T10:00:00Z"),
-        "string_pattern_mismatch": ("wrong_format", "must match the pattern {pattern}"),
-        "string_too_short": ("too_short", "must have at least {min_length} characters"),
-        "string_too_long": ("too_long", "must have no more than {max_length} characters"),
-        "too_short": ("too_short", "must have at least {min_length} entries"),
-        "too_long": ("too_long", "must have no more than {max_length} entries"),
-        "decimal_max_digits": ("too_long", "must have no more than {max_digits} digits"),
-        "greater_than": ("too_small", "must be greater than {gt}"),
-        "greater_than_equal": ("too_small", "must be at least {ge}"),
-        "less_than_equal": ("too_large", "must be no more than {le}"),
-    }
-)
-
-_LATER_FIELDS: Mapping[str, str] = MappingProxyType(
-    {"dispenser.changed": "wrong_numbers", "history.request_decided": "takes_back", "import.licenses": "has_more"}
-)
-"""Fields that are sent only if they are true or not empty, because the workers of 0.7.0 reject them as unknown.
-
-A new field needs no entry if its default is None.
-"""
-
-_FAULTS_MAX = 100
-_IDENTIFIER = re.compile(r"[a-z][a-zA-Z_]{0,39}")
-"""An unknown key that looks like a field's name is repeated to its sender. Any other, such as SMITH, could be personal data."""
 _GZIP_MEMBER_START = re.compile(rb"\x1f\x8b\x08[\x00-\x1f]")  # RFC 1952, 2.3.1. By chance it occurs once in 134 MB.
 _DEFLATE_RATIO_MAX = 1032
 _MEASURED_BYTES_MAX = 1024 * 1024  # This takes a millisecond or two, which an event loop can spare.
@@ -187,33 +132,6 @@ def _estimate_gzip_member_size(body: bytes, default: int) -> int:
     return max(len(body), content_size)
 
 
-def encode(message: Message) -> tuple[bytes, str]:
-    """Return the body and its content type."""
-    if message.content_type == ASAP:
-        return cast("DispensationFileSubmitted", message).body, ASAP
-    later_field = _LATER_FIELDS.get(message.kind)
-    omitted = {later_field} if later_field and not getattr(message, later_field) else None
-    return message.model_dump_json(exclude_none=True, exclude=omitted).encode(), JSON
-
-
-def list_client_bodies(message: Message) -> list[bytes]:
-    """Return each body that a release of the client sends for a message, if they differ.
-
-    A sender may be upgraded between a message and its retry, which is then still a duplicate.
-    """
-    if message.kind == "credential.roster_received":  # Before 0.9.0, the client sent each holder's default status.
-        return [encode(_with_explicit_statuses(cast("CredentialRosterReceived", message)))[0]]
-    if message.kind in _LATER_FIELDS:
-        return [encode(message)[0], message.model_dump_json(exclude_none=True).encode()]
-    return []
-
-
-def _with_explicit_statuses(roster: CredentialRosterReceived) -> CredentialRosterReceived:
-    """Mark each holder's status as set, so that a default status is serialized too."""
-    holders = tuple(holder.model_copy(update={"status": holder.status}) for holder in roster.holders)
-    return roster.model_copy(update={"holders": holders})
-
-
 def _unpack(envelope: Envelope, limits: Limits, model: type[Message]) -> bytes:
     """Return the body, decompressed if necessary. Raise ``Malformed`` if it is too large or cannot be decompressed."""
     body, bytes_max = envelope.body, limits.body_bytes_max(model.kind)
@@ -254,9 +172,11 @@ def _from_json(model: type[Message], body: bytes, *, is_stored: bool) -> Message
     if is_large:
         _check_keys(body, model.kind)
     try:
-        message = model.model_validate_json(body, context=STORED if is_stored else None)
+        message = model.model_validate_json(body, context=STORED if is_stored else RECEIVED)
     except ValidationError as error:
-        raise _translate_validation_error(error, model, body) from None
+        if error.error_count() == 1 and error.errors(include_input=False)[0]["type"] == "json_invalid":
+            raise build_json_error(body) from None
+        raise translate_validation_error(error, model, body) from None
     # Every key has a colon. If the message has as many keys as the body has colons, no key is repeated.
     if not is_large and body.count(b":") != _count_keys(message):
         _check_keys(body, model.kind)
@@ -304,52 +224,3 @@ def _count_keys(value: object) -> int:
         if type(child) not in _SCALAR_TYPES:
             key_count += _count_keys(child)
     return key_count
-
-
-def _translate_validation_error(error: ValidationError, model: type[Message], body: bytes) -> Malformed | Invalid:
-    details = error.errors(include_input=False, include_url=False)
-    if details[0]["type"] == "json_invalid":
-        return build_json_error(body)
-    del details[_FAULTS_MAX:]
-    document = from_json(body) if any(detail["type"] == "extra_forbidden" for detail in details) else None
-    faults = tuple(fault_of(detail, document) for detail in details)
-    error_count = error.error_count()
-    text = (
-        f"{faults[0].field}: {faults[0].text}."
-        if error_count == 1
-        else f"{model.kind} has {error_count} invalid fields."
-    )
-    return Invalid(" ".join([text, *list_field_hints(model, details)]), faults=faults)
-
-
-def fault_of(detail: ErrorDetails, document: object) -> FieldFault:
-    """Describe one pydantic error without quoting the value. ``document`` is the parsed body, for locating unknown fields."""
-    field, context = _format_field_path(detail["loc"]), detail.get("ctx", {})
-    if detail["type"] == "value_error":  # raised by our own validators, whose texts contain no values
-        return FieldFault(field=field, code="not_valid", text=detail["msg"].removeprefix("Value error, "))
-    code, text = _ERROR_TEXTS.get(detail["type"], ("not_valid", "is not valid"))
-    position = _find_field_position(document, detail["loc"]) if detail["type"] == "extra_forbidden" else 0
-    allowed = ", ".join(re.findall(r"'([^']*)'", str(context.get("expected", ""))))
-    name = field.rpartition(".")[2].replace("_", " ")
-    return FieldFault(
-        field=field, code=code, text=text.format_map({**context, "allowed": allowed, "name": name, "place": position})
-    )
-
-
-def _format_field_path(location: tuple[int | str, ...]) -> str:
-    steps = (
-        step if isinstance(step, int) or _IDENTIFIER.fullmatch(step) else safe_field_name(step) for step in location
-    )
-    return ".".join(map(str, steps)) or "body"
-
-
-def safe_field_name(field: str) -> str:
-    """Return the name if any model has such a field. An unknown name could be personal data, so it is replaced."""
-    return field if field in field_names() else "(unknown field)"
-
-
-def _find_field_position(document: Any, location: tuple[int | str, ...]) -> int:
-    """Return the position of a field in its object, counted from 1."""
-    for step in location[:-1]:
-        document = document[step]
-    return list(document).index(location[-1]) + 1

@@ -134,7 +134,14 @@ class AuditKeyMissing(StoreAway):
 
 
 class BrokerAway(Transient):
-    """RabbitMQ cannot be reached, or did not confirm in time."""
+    """RabbitMQ cannot be reached, or did not confirm in time.
+
+    If a message was being published, it may have arrived. Resend it with the same ``message_id``, which this error has.
+    """
+
+    def __init__(self, *args: object, message_id: str | None = None) -> None:
+        super().__init__(*args)
+        self.message_id = message_id
 
 
 class Unanswered(BrokerAway):

@@ -1,4 +1,4 @@
-"""Seal a secret to the workers' public key. Programs import ``SealingKey`` from ``workers.client``."""
+"""Seal a secret to the workers' public key."""
 
 import base64
 import hmac
@@ -8,6 +8,8 @@ from hashlib import blake2b
 
 from nacl.public import Box, PrivateKey, PublicKey, SealedBox
 from pydantic import AwareDatetime, BaseModel, ConfigDict, Field, field_serializer
+
+from messages.errors import Misconfigured
 
 
 class Contents(BaseModel):
@@ -26,12 +28,28 @@ class Contents(BaseModel):
         return int(sealed_at.timestamp())
 
 
-@dataclass(frozen=True, slots=True)
+@dataclass(frozen=True, slots=True, init=False)
 class SealingKey:
-    """The workers' public key. Everybody can seal with it, but only the workers can open."""
+    """The workers' public key. Everybody can seal with it, but only the workers can open.
+
+    Give it the ID and the Base64 text that `pmp keys public` prints, or the ID and the key's bytes.
+
+    Raises:
+        Misconfigured: The key has the wrong form.
+    """
 
     key_id: str
     public_key: bytes = field(repr=False)
+
+    def __init__(self, key_id: str, public_key: str | bytes) -> None:
+        try:
+            key = PublicKey(base64.b64decode(public_key) if isinstance(public_key, str) else public_key)
+        except ValueError:
+            raise Misconfigured(
+                "The public_key must be the 32 bytes that `pmp keys public` prints in Base64."
+            ) from None
+        object.__setattr__(self, "key_id", key_id)
+        object.__setattr__(self, "public_key", bytes(key))
 
     def seal(
         self,

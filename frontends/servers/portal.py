@@ -5,7 +5,6 @@ as messages, which become operator alerts.
 """
 
 import asyncio
-import base64
 import socket
 from collections.abc import AsyncIterator, Callable
 from contextlib import AsyncExitStack, asynccontextmanager
@@ -133,8 +132,7 @@ def portal_settings(settings: Settings) -> PortalSettings:
         Misconfigured: there is no sealing key, or the logo cannot be used.
     """
     if settings.portal_sealing_key:
-        key_id, encoded_key = settings.portal_sealing_key.split()
-        key = SealingKey(key_id, base64.b64decode(encoded_key))
+        key = SealingKey(*settings.portal_sealing_key.split())
     elif settings.sealing_keys:
         key = Vault(settings.private_keys()).sealing_key
     else:

@@ -35,7 +35,7 @@ class Check(NamedTuple):
 
 
 def _load_checks() -> Mapping[str, Check]:
-    text = resources.files("messages.asap").joinpath("checks.csv").read_text("utf-8")
+    text = resources.files(__package__).joinpath("checks.csv").read_text("utf-8")
     rows: Iterator[dict[str, Any]] = csv.DictReader(text.splitlines())
     return MappingProxyType({row.pop("id"): Check(**row) for row in rows})
 

@@ -52,7 +52,7 @@ def get_field(field_name: str) -> Field | None:
 @cache
 def _load_fields() -> Mapping[str, Mapping[str, tuple[Field, ...]]]:
     tables: dict[str, dict[str, tuple[Field, ...]]] = {}
-    text = resources.files("messages.asap").joinpath("fields.csv").read_text("utf-8")
+    text = resources.files(__package__).joinpath("fields.csv").read_text("utf-8")
     for row in csv.DictReader(text.splitlines()):
         field = Field(
             name=row["field"],

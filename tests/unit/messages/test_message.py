@@ -1,5 +1,6 @@
 """Field types, and the kind of a message."""
 
+from contextlib import nullcontext
 from datetime import UTC, datetime, timedelta
 from typing import Any
 
@@ -9,7 +10,18 @@ from hypothesis import strategies as st
 from pydantic import TypeAdapter, ValidationError
 
 from messages.account import AccountPasswordSet
-from messages.message import Email, Line, Message, Part, Phone, Prose, Reference, Sealed, ShortLine, normalize_address
+from messages.message import (
+    RECEIVED,
+    Email,
+    Line,
+    Message,
+    Part,
+    Phone,
+    Prose,
+    Reference,
+    ShortLine,
+    normalize_address,
+)
 from messages.registration import Consent, RegistrationSubmitted, RegistrationWithdrawn
 
 
@@ -99,13 +111,14 @@ def test_a_reference_has_only_simple_characters(reference: str, is_taken: bool) 
      ("k1." + "A" * 10, False), ("k1." + "A" * 5000, False), ("k1." + "=" * 64, False), ("." + "A" * 64, False),
      ("Right-Horse", False)],
 )  # fmt: skip
-def test_rule_38_a_secret_must_be_sealed(sealed: str, is_taken: bool) -> None:
-    assert _takes(Sealed, sealed) is is_taken
+def test_rule_38_a_published_secret_must_be_sealed(sealed: str, is_taken: bool) -> None:
+    with nullcontext() if is_taken else pytest.raises(ValidationError):
+        AccountPasswordSet.model_validate({"account_id": "A1", "password": sealed}, context=RECEIVED)
 
 
 def test_rule_38_an_error_does_not_show_the_input() -> None:
     with pytest.raises(ValidationError) as caught:
-        AccountPasswordSet.model_validate({"account_id": "A1", "password": "Right-Horse"})
+        AccountPasswordSet.model_validate({"account_id": "A1", "password": "Right-Horse"}, context=RECEIVED)
     assert "Right-Horse" not in str(caught.value)
 
 

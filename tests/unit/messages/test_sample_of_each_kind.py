@@ -8,6 +8,7 @@ from pathlib import Path
 import pytest
 
 from messages.codec import Limits, decode, encode
+from messages.encoding import build_message
 from messages.envelope import JSON, Envelope
 from messages.errors import Invalid
 from messages.message import kinds
@@ -27,6 +28,14 @@ def test_a_sample_is_written_and_read_back_equal(kind: str) -> None:
     body, content_type = encode(message)
     assert content_type == JSON
     assert decode(envelope(kind, body), Limits()) == message
+
+
+@pytest.mark.parametrize("kind", JSON_KINDS)
+def test_a_sample_that_a_web_framework_has_parsed_is_the_same_message(kind: str) -> None:
+    body = (SAMPLES / f"{kind}.json").read_bytes()
+    message = decode(envelope(kind, body), Limits())
+    assert kinds()[kind].model_validate(json.loads(body)) == message
+    assert build_message(kind, message.model_dump(exclude_unset=True)) == message
 
 
 @pytest.mark.parametrize("kind", JSON_KINDS)

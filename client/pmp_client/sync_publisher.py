@@ -1,0 +1,99 @@
+"""Use ``Publisher`` from code without asyncio, such as a Django view."""
+
+import asyncio
+import os
+import selectors
+from collections.abc import Awaitable, Callable, Generator
+from functools import partial, wraps
+from threading import Thread
+from typing import Concatenate, Self
+
+from messages.message import Message
+from workers.client import Event, Publisher, SealingKey
+
+_loops: dict[int, asyncio.AbstractEventLoop] = {}
+"""The event loop of each process, by process ID. A forked process inherits its parent's loop, but not the thread that runs it."""
+
+
+def _get_loop() -> asyncio.AbstractEventLoop:
+    """Return this process's loop, and start it on first use. There is no lock, because a fork could copy it while it is held."""
+    if os.getpid() not in _loops:
+        # The default selector, epoll, would be shared with a forked process, whose exit would unregister the parent's sockets.
+        selector = getattr(selectors, "PollSelector", selectors.SelectSelector)()
+        loop = asyncio.SelectorEventLoop(selector)
+        if _loops.setdefault(os.getpid(), loop) is loop:
+            Thread(target=loop.run_forever, name="pmp client", daemon=True).start()
+        else:
+            loop.close()
+    return _loops[os.getpid()]
+
+
+def _blocking[**P, R](
+    method: Callable[Concatenate[Publisher, P], Awaitable[R]],
+) -> Callable[Concatenate[SyncPublisher, P], R]:
+    """Turn a method of ``Publisher`` into one of ``SyncPublisher``."""
+
+    @wraps(method)
+    def call(self: SyncPublisher, /, *args: P.args, **kwargs: P.kwargs) -> R:
+        return self.run(lambda publisher: method(publisher, *args, **kwargs))
+
+    return call
+
+
+class SyncPublisher:
+    """A ``Publisher`` whose methods block. Create one for the whole application, even before a server forks its workers.
+
+    All threads of a process share one connection, which a background thread serves.
+    """
+
+    def __init__(
+        self, amqp_url: str, *, app_id: str, attempts_max: int = 5, sealing_key: SealingKey | None = None
+    ) -> None:
+        self._create_publisher = partial(
+            Publisher, amqp_url, app_id=app_id, attempts_max=attempts_max, sealing_key=sealing_key
+        )
+        self._publishers = {os.getpid(): self._create_publisher()}
+        """The publisher of each process. A forked process keeps its parent's, because discarding it would close it."""
+        self.user = self._get_publisher().user
+
+    def __enter__(self) -> Self:
+        self.connect()
+        return self
+
+    def __exit__(self, *_: object) -> None:
+        self.close()
+
+    connect = _blocking(Publisher.connect)
+    close = _blocking(Publisher.close)
+    publish = _blocking(Publisher.publish)
+    ask = _blocking(Publisher.ask)
+    publish_body = _blocking(Publisher.publish_body)
+    ask_body = _blocking(Publisher.ask_body)
+    subscribe = _blocking(Publisher.subscribe)
+
+    def seal[M: Message](self, message: M, *, message_id: str) -> M:
+        """Return the message with its secrets sealed, as ``Publisher.seal`` does."""
+        return self._get_publisher().seal(message, message_id=message_id)
+
+    def events(self, queue: str, *patterns: str) -> Generator[Event]:
+        """Yield events, as ``Publisher.events`` does."""
+        # The event loop closes this asynchronous generator as soon as it is discarded.
+        events = self._get_publisher().events(queue, *patterns)
+        while event := self.run(lambda _: anext(events, None)):
+            yield event
+
+    def run[R](self, action: Callable[[Publisher], Awaitable[R]]) -> R:
+        """Call an async function with the underlying ``Publisher``, and wait for its result. Use it for ``HistoryClient``."""
+
+        async def call() -> R:
+            return await action(self._get_publisher())
+
+        future = asyncio.run_coroutine_threadsafe(call(), _get_loop())
+        try:
+            return future.result()
+        finally:
+            future.cancel()  # Ctrl-C also ends the action.
+
+    def _get_publisher(self) -> Publisher:
+        process_id = os.getpid()
+        return self._publishers.get(process_id) or self._publishers.setdefault(process_id, self._create_publisher())
