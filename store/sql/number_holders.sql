@@ -56,7 +56,8 @@ WHERE (SELECT s.status FROM treatment_statuses AS s WHERE s.dispenser = '' AND s
     OR coalesce(
         (SELECT max(CASE
             WHEN 'treatment_programme' IN (holder.facility, (SELECT d.facility FROM dispensers AS d WHERE d.dispenser = holder.dispenser)) THEN 1
-            ELSE (SELECT CASE WHEN s.status = 'denied' THEN 0 WHEN s.status NOT IN ('typed', 'overruled', 'lapsed') THEN 1 END
+            ELSE (SELECT CASE WHEN s.status NOT IN ('denied', 'typed', 'overruled', 'lapsed') THEN 1
+                    WHEN 'denied' IN (s.status, holder.facility) THEN 0 END
                 FROM treatment_statuses AS s WHERE s.dispenser = holder.dispenser AND s.number = '') END)
         FROM (SELECT n.dispenser, '' AS facility FROM dispenser_numbers AS n WHERE n.number = asked.value
             UNION ALL SELECT h.dispenser, h.facility FROM number_holders AS h WHERE h.number = asked.value AND h.state = 'held') AS holder),

@@ -179,6 +179,41 @@ async def test_a_closing_before_a_reported_fill_needs_a_confirmation_and_leaves_
     assert (browser.title, "after its closure" in browser.text) == (own.name, False)
 
 
+@pytest.mark.parametrize(
+    ("first_day", "last_day", "question"),
+    [(-20, 3, "reported a prescription filled on"), (1, 368, "more than six months"), (-20, -1, ""), (1, 30, "")],
+)
+async def test_a_temporary_closure_that_may_have_a_wrong_date_must_be_confirmed(
+    portal, admin, first_day, last_day, question
+):
+    own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
+    await submit(portal, own, own.record("1"))
+    dates = {
+        "Start date": portal.today + timedelta(days=first_day),
+        "End date": portal.today + timedelta(days=last_day),
+    }
+    await browser.open(f"/admin/pharmacies/{own.dea}/exempt")
+    await browser.press("Save exemption", {"Reason": "Temporarily closed"} | dates)
+    if question:
+        assert question in (await browser.press("Save exemption")).error_at("The dates are correct")
+        assert portal.counted.number("SELECT count(*) FROM dispenser_exemptions") == 0
+        await browser.press("Save exemption", {"The dates are correct": True})
+    assert "The exemption has been saved." in browser.text
+
+
+@pytest.mark.parametrize(("choice", "marks"), [("Keep", "exempt:administered"), ("End", "")])
+async def test_a_new_dea_number_asks_whether_the_exemption_stays(portal, admin, choice, marks):
+    own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
+    await (await browser.open(f"/admin/pharmacies/{own.dea}/exempt")).press(
+        "Save exemption", {"Reason": "Only administers"}
+    )
+    buyer = replace(own, dea=made_up().form["dea_number"])
+    await (await browser.open(f"/admin/pharmacies/{own.dea}/change")).press("Save changes", {"DEA number": buyer.dea})
+    await browser.press("Save changes", {"Submitter “test”": "Keep", "The DEA number has changed. Does": choice})
+    await submit(portal, buyer, buyer.record("1"))
+    assert await rows(portal.store, "SELECT marks FROM dispensations") == [(marks,)]
+
+
 async def test_a_new_dea_number_asks_which_submitters_stay(portal, admin):
     own, browser = await pharmacy(portal, submitters=("test", "vendor", "portal")), await portal.browser(admin)
     form, new_dea = f"/admin/pharmacies/{own.dea}/change", made_up().form["dea_number"]

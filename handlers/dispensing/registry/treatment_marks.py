@@ -88,6 +88,8 @@ async def _has_unprotected_methadone_treatment(tx: Transaction, check: PendingCh
     """Return whether the dispenser has methadone for dependence among these records, under a number that is not protected."""
     if check.is_program or await is_protected(tx, [check.number]):
         return False
+    if await number_holders.was_given_up_as(tx, check.number, check.dispenser, "denied"):
+        return False
     table = await _load_drugs(tx, rows)
     methadone = {product for product, drug in table.items() if is_methadone(drug)}
     methadone_rows = (row for row in rows if not methadone.isdisjoint(list_products(row)))

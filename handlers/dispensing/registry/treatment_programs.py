@@ -15,6 +15,7 @@ from typing import NamedTuple
 
 from handlers.dispensing.checks.exemptions import DEPENDENCY_TREATMENT
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
+from handlers.dispensing.registry._entry_numbers import may_have_new_owner
 from handlers.patients.originals import read_original
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.contract import Transaction
@@ -227,6 +228,14 @@ async def apply_decision(
         await _apply_denial(tx, before, after, hidden_before)
     elif before is not None and before.facility == PROGRAM:  # It has lost that type without a decision.
         await treatment_statuses.set_status(tx, after.dispenser, "omitted")
+    elif before is not None and may_have_new_owner(message, before, after):
+        await _let_denial_lapse(tx, after.dispenser)
+
+
+async def _let_denial_lapse(tx: Transaction, dispenser: str) -> None:
+    """Let a buyer's first sign count. The decision about the seller stays with the number that was given up."""
+    if await treatment_statuses.load_status(tx, dispenser) == "denied":
+        await treatment_statuses.set_status(tx, dispenser, "lapsed")
 
 
 async def _apply_denial(

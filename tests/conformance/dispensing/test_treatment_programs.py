@@ -179,6 +179,38 @@ async def test_a_false_claim_before_a_sale_ends_with_a_decision_under_the_former
     assert await registry.disclosed() == {1}
 
 
+@pytest.mark.parametrize("claim", [CLAIM, {"DSP24": "02"}])
+@pytest.mark.parametrize("is_decided_again", [False, True])
+async def test_a_decision_about_the_seller_does_not_cover_the_buyer(registry, claim, is_decided_again):
+    await registry.fill(CLINIC, 1, **claim)
+    await registry.deny(CLINIC)
+    await (registry.deny if is_decided_again else registry.change)(CLINIC, dea=NEW)
+    await registry.settle()
+    assert (await registry.disclosed(), await registry.tasks()) == ({1}, set())
+    await registry.fill(NEW, 2, **claim)
+    assert (2 in await registry.disclosed(), await registry.tasks()) == (
+        (True, set()) if is_decided_again else (False, {NEW})
+    )
+
+
+@pytest.mark.long
+@pytest.mark.parametrize("is_taken_back", [False, True])
+async def test_the_upgrade_asks_about_the_buyer_of_a_cleared_dispenser(registry, is_taken_back):
+    await registry.fill(CLINIC, 1, DSP24="02")
+    await registry.deny(CLINIC)
+    await registry.deny(CLINIC, dea=NEW)  # This stores what a sale without a decision did in release 0.17.0.
+    await registry.fill(NEW, 2, DSP24="02")
+    if is_taken_back:
+        await registry.change(NEW, dea=CLINIC)
+    await registry.settle()
+    for statement in split_script(dict(migrations("sqlite"))["1300_sold_after_decision"]):
+        await change(registry.store, statement)
+    await registry.settle()
+    assert (2 in await registry.disclosed(), await registry.tasks()) == (
+        (True, set()) if is_taken_back else (False, {NEW})
+    )
+
+
 async def test_the_next_holder_of_a_program_s_number_cannot_reveal_its_fills(registry):
     await registry.fill(CLINIC, 1, **CLAIM)
     await registry.change(CLINIC, dea=NEW)

@@ -38,6 +38,8 @@ class DispenserModel:
     """Whether a message has changed its facility type."""
     has_claimed: bool = False
     is_exempt: bool = False
+    has_exempt_days: bool = False
+    """Whether its exemption still covers the day of all fills, which is before any sale."""
     fills: set[int] = field(default_factory=set)
     other_sites: set[str] = field(default_factory=set)
     """The unregistered numbers under which fills with its NPI were accepted."""
@@ -104,6 +106,7 @@ class Story:
         self.numbers[quantity] = site.dea
         self.treatment_types[quantity] = fields["DSP24"]
         site.has_claimed |= fields["PHA14"] == "05" or fields["DSP24"] == "02"
+        site.has_claimed |= site.has_exempt_days and not fields["DSP24"]
         if site.is_exempt or fields["DSP24"] == "02" or way == "import":
             self.claimed_fills.add(quantity)
 
@@ -156,12 +159,13 @@ class Story:
 
     async def exempt(self, site):
         await self.registry.exempt(site.dea)
-        site.is_exempt = True
+        site.is_exempt = site.has_exempt_days = True
         self.claimed_fills |= site.fills
         site.sign = "registry"
 
     async def backdate_exemption(self, site):
         await self.registry.send(DispenserExemptionEnded(dispenser=site.dea, ended_on=date(2025, 12, 31)))
+        site.has_exempt_days = False
         await self.registry.read_all()
         for job in ("exemption_marks", "treatment_marks"):  # The first requests a check, which the second makes.
             await HandlerBench(self.registry.store, self.registry.programme).sweep(date(2026, 6, 15), job)
@@ -176,6 +180,8 @@ class Story:
         seller, site.dea = site.dea, next(self.deas)
         await self.registry.change(seller, dea=site.dea, npi=site.npi, **fields)
         self.note_facility(site, facility, is_answer=is_answer)
+        if not (is_answer or site.sign):  # The seller's claims and the decision about them do not concern the buyer.
+            site.is_denied = site.has_claimed = False
 
     async def report_from_second_site(self, site):
         number, quantity = next(self.deas), len(self.patients) + 1

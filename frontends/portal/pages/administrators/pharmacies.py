@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
-from datetime import date
+from datetime import date, timedelta
 from typing import Any, Final, get_args
 
 from pydantic import TypeAdapter, ValidationError
@@ -68,6 +68,8 @@ _CONTACT_PROBLEMS: Final = {
 }
 _FIELD_BY_LENGTH: Final = {9: "dea", 10: "npi", 7: "ncpdp"}
 """The length of a dispenser's number shows which type it is."""
+_USUAL_CLOSURE_MAX: Final = timedelta(days=184)
+"""A longer temporary closure is more likely to have a mistyped year."""
 _NUMBER: Final = re.compile(r"[A-Z0-9]{7,10}")
 _EMAIL: Final = TypeAdapter[str](Email)
 
@@ -169,6 +171,18 @@ _WAS_MISTAKE_FIELD: Final = Checkbox(
     hint="If you check this box, the pharmacy must also report for the past days that they excused, and its earlier fills will "
     "be exempt only if the new facility type exempts them. Leave it unchecked for a real change, which applies starting today.",
     is_optional=True,
+)
+
+
+_SELLERS_EXEMPTION_FIELD: Final = Choice(
+    "exemption_choice",
+    "The DEA number has changed. Does the exemption or temporary closure still apply?",
+    options={
+        "keep": "Keep: it still applies",
+        "end": "End: it was the seller’s, and the buyer must report starting today",
+    },
+    is_sent=False,
+    errors={"missing": "Select whether to keep the exemption."},
 )
 
 
@@ -292,8 +306,11 @@ async def change_pharmacy(context: RequestContext) -> Response:
     """Change name, numbers and contacts, and undo a closing."""
     pharmacy = await _load_pharmacy(context)
     initial = _build_initial_values(pharmacy, reopens="reopens" in context.request.query_params)
-    questions = _ask_about_submitters(context, pharmacy)
+    is_sale = _is_dea_replaced(context, pharmacy)
+    questions = _ask_about_submitters(context, pharmacy) if is_sale else {}
     fields = _list_change_fields(pharmacy, context.today)
+    if is_sale and any((exemption.to_on or date.max) >= context.today for exemption in pharmacy.exemptions):
+        fields.insert(0, _SELLERS_EXEMPTION_FIELD)
     if questions:
         fields.insert(0, Group("The DEA number has changed. Who may still report?", *questions.values()))
     depends_on = {
@@ -303,7 +320,10 @@ async def change_pharmacy(context: RequestContext) -> Response:
     form = Form(context, *fields, button="Save changes", initial=initial, depends_on=depends_on)
     _validate_decision(form, pharmacy)
     leaving = [sender for sender, question in questions.items() if form.values.get(question.name) == "remove"]
-    if answer := await form.send(DispenserChanged, **_validate_details(form), dispenser=pharmacy.number):
+    details = _validate_details(form)
+    if exemption_choice := form.values.get("exemption_choice"):
+        details["keeps_exemptions"] = exemption_choice == "keep"
+    if answer := await form.send(DispenserChanged, **details, dispenser=pharmacy.number):
         number = form.values["dea"] or form.values["npi"] or form.values["ncpdp"]
         with suppress(Refused, Transient):  # The notice names each submitter that is still there.
             for sender in leaving:
@@ -328,14 +348,14 @@ async def change_pharmacy(context: RequestContext) -> Response:
     return _render_action_form(context, pharmacy, form, "Edit pharmacy details", advice)
 
 
+def _is_dea_replaced(context: RequestContext, pharmacy: ListedDispenser) -> bool:
+    """Return whether the posted form replaces the DEA number, as a sale does. A form that showed another one is outdated."""
+    was_shown = read_fingerprints(context.posted).get("dea") == fingerprint([pharmacy.dea])
+    return was_shown and normalize_identifier(context.posted.get("dea")) != pharmacy.dea
+
+
 def _ask_about_submitters(context: RequestContext, pharmacy: ListedDispenser) -> dict[str, Choice]:
-    """Return a question for each submitter account if the posted form replaces the DEA number, as a sale does."""
-    posted_dea = normalize_identifier(context.posted.get("dea"))
-    was_shown = read_fingerprints(context.posted).get("dea") == fingerprint(
-        [pharmacy.dea]
-    )  # Otherwise the form is outdated.
-    if not was_shown or posted_dea == pharmacy.dea:
-        return {}
+    """Return the question for each submitter account that a sale raises."""
     return {
         sender: Choice(
             f"submitter_{fingerprint(sender)}",
@@ -415,6 +435,23 @@ def _list_detail_fields(pharmacy: ListedDispenser) -> Sequence[Field | Group]:
 async def exempt_pharmacy(context: RequestContext) -> Response:
     """Declare an exemption. It begins with the first missing day, unless the administrator says otherwise."""
     pharmacy = await _load_pharmacy(context)
+    form = _build_exemption_form(context, pharmacy)
+    is_closure = form.is_valid and form.values["exemption"] == "temporarily_closed"
+    is_checked = is_closure and not context.posted.get("is_confirmed")
+    if is_checked and form.values["to_on"] - form.values["from_on"] > _USUAL_CLOSURE_MAX:
+        form = _ask_about_closure(context, pharmacy, "This closure would last more than six months.")
+    elif await form.send(DispenserExemptionDeclared, dispenser=pharmacy.number, expects_no_fills=is_checked):
+        return _redirect_to_pharmacy(context, pharmacy, "The exemption has been saved.")
+    elif is_checked and form.refusal and form.refusal.code == "period_has_fills":
+        form = _ask_about_closure(context, pharmacy, wording.describe_refusal(form.refusal))
+    advice = (
+        "During an exemption, the pharmacy is not required to report and will not receive reminders. It can still "
+        "submit data."
+    )
+    return _render_action_form(context, pharmacy, form, "Add exemption or temporary closure", advice)
+
+
+def _build_exemption_form(context: RequestContext, pharmacy: ListedDispenser, *more_fields: Field) -> Form:
     form = Form(
         context,
         Choice("exemption", "Reason", options=_EXEMPTIONS, errors={"missing": "Select the reason for the exemption."}),
@@ -426,6 +463,7 @@ async def exempt_pharmacy(context: RequestContext) -> Response:
             hint="Required for a temporary closure. Leave blank for an ongoing exemption.",
             is_optional=True,
         ),
+        *more_fields,
         button="Save exemption",
         suggested={"from_on": pharmacy.missing_from or context.today},
         depends_on={"the exemptions": pharmacy.exemptions},
@@ -434,13 +472,18 @@ async def exempt_pharmacy(context: RequestContext) -> Response:
         form.fail("The end date cannot be before the start date.", "to_on")
     if form.is_valid and not form.values["to_on"] and form.values["exemption"] == "temporarily_closed":
         form.fail("Enter the end date of the temporary closure.", "to_on")
-    if await form.send(DispenserExemptionDeclared, dispenser=pharmacy.number):
-        return _redirect_to_pharmacy(context, pharmacy, "The exemption has been saved.")
-    advice = (
-        "During an exemption, the pharmacy is not required to report and will not receive reminders. It can still "
-        "submit data."
+    return form
+
+
+def _ask_about_closure(context: RequestContext, pharmacy: ListedDispenser, reason: str) -> Form:
+    """Return the form again, with a confirmation of dates that may have the wrong year."""
+    error = f"{reason} Change the dates, or confirm that they are correct."
+    hint = "Missing days between these dates will no longer be shown, and their reminders will stop."
+    confirmation = Checkbox(
+        "is_confirmed", "The dates are correct", hint=hint, is_sent=False, errors={"missing": error}
     )
-    return _render_action_form(context, pharmacy, form, "Add exemption or temporary closure", advice)
+    context.forms.clear()  # Otherwise the page would also list the first form's errors.
+    return _build_exemption_form(context, pharmacy, confirmation)
 
 
 @page("/admin/pharmacies/{number}/end-exemption", "administer")
