@@ -205,6 +205,8 @@ class ReportedFault(Result):
     """What is wrong and what to do, for the pharmacy."""
     for_vendor: str
     """The technical explanation, for the vendor of the pharmacy's software."""
+    is_closed: bool | None = None
+    """True if the submission was sent again, and this error no longer needs a correction."""
 
 
 class ReportedPharmacy(Result):

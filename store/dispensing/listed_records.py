@@ -1,13 +1,22 @@
-"""Read which records a pharmacy has in a period, without their patients and drugs (rules 42, 47)."""
+"""Read which records a pharmacy has stored or must correct, without their patients and drugs (rules 42, 47)."""
 
 import json
 from collections.abc import Collection, Sequence
 from datetime import date
+from typing import NamedTuple
 
 from store.contract import Row, Transaction
 from store.dispensing.dispensations import name_key_columns
 from store.dispensing.dispensers import Period
 from store.fill_rows import FillKey
+
+
+class UncorrectedRecord(NamedTuple):
+    """A record that has an open error. A value is empty if it was itself invalid."""
+
+    dispenser: str
+    prescription_number: str
+    filled_on: str
 
 
 async def load_page(
@@ -52,3 +61,9 @@ async def find_first_reportable_day(tx: Transaction, numbers: Collection[str], p
         "listed_records.first_reportable_day", numbers=json.dumps(list(numbers)), from_on=from_on, to_on=to_on
     )
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
+
+
+async def load_uncorrected(tx: Transaction, numbers: Collection[str], *, sender: str) -> list[UncorrectedRecord]:
+    """Return the records with an open error under these numbers. Under the empty number, only the sender's count."""
+    rows = await tx.rows("listed_records.uncorrected", numbers=json.dumps(sorted(numbers)), sender=sender)
+    return [UncorrectedRecord(*row) for row in rows]

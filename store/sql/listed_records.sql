@@ -43,3 +43,7 @@ SELECT min((
     ORDER BY filled_on LIMIT 1
 )) AS filled_on
 FROM {texts :numbers} AS asked
+
+-- name: uncorrected
+SELECT dispenser, prescription_number, filled_on FROM open_errors
+WHERE corrected_at IS NULL AND problem = 'records' AND dispenser {in texts :numbers} AND (dispenser <> '' OR sender = :sender)

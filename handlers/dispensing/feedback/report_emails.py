@@ -166,7 +166,11 @@ def _choose_fill_outcome(report: FileReport, counts: Counts) -> str:
 
 def _list_flags(report: FileReport, checked: CheckedSubmission) -> _Variables:
     """Return the template variables that choose the email's first sentence."""
-    flags = {"needs_review": report.needs_review, "was_rejected": checked.is_void_of_failed_file}
+    flags = {
+        "needs_review": report.needs_review,
+        "was_rejected": checked.is_void_of_failed_file,
+        "are_errors_closed": report.are_errors_closed,
+    }
     return {name: 1 for name, is_set in flags.items() if is_set}
 
 
@@ -226,7 +230,9 @@ def _describe_faults(report: FileReport) -> _Variables:
     # The void of a file has no pharmacies of its own, but its faults may be about several.
     names_pharmacy = len(report.pharmacies) > 1 or report.form == "void"
     # The email shows the listed faults, beginning with those that matter most. Its attachment has the others too.
-    shown = sorted(report.faults, key=lambda fault: (fault.severity == "warning", not needs_review(fault)))
+    shown = sorted(
+        report.faults, key=lambda fault: (fault.is_closed, fault.severity == "warning", not needs_review(fault))
+    )
     attached, _ = split_faults(report.unlisted, _ROWS_MAX - len(shown))
     rows: list[JsonValue] = [_describe_fault(fault, names_pharmacy=names_pharmacy) for fault in (*shown, *attached)]
     variables: _Variables = {"faults_total": report.faults_total, "faults": rows}

@@ -24,11 +24,13 @@ from handlers.dispensing.checks.register_checks import (
 )
 from handlers.dispensing.feedback.report_emails import mail_reports
 from handlers.dispensing.feedback.reports import build_outcome, build_result
+from handlers.dispensing.intake._closed_faults import mark_closed_errors
 from handlers.dispensing.intake._file_voids import load_finished_void_report
 from handlers.dispensing.intake._resent_files import ResentFile
 from handlers.dispensing.intake._transaction_numbers import compare_with_earlier
 from handlers.dispensing.intake.repeats import backdate_to_first_attempt
 from handlers.outcomes import Done
+from messages.asap.report import FileReport
 from messages.asap.values import Pharmacy
 from store.dispensing import submissions, unlisted_faults
 from store.dispensing.dispensations import Counts
@@ -123,12 +125,21 @@ async def answer_repetition(attempt: SubmissionAttempt) -> Done | None:
         return None if void_report is None else build_outcome(void_report)
     if not _is_mere_repetition(attempt):
         return None
-    report, counts = attempt.checked.report, attempt.start_counts()
+    report, counts = await finish_report(attempt), attempt.start_counts()
     if newly_warned := await resent.record_new_warnings(context, submission, report):
         await _mail_reports(attempt, counts, newly_warned)
-    if resent.has_same_warnings(report):
+    if resent.is_unchanged(report):
         return build_outcome(resent.earlier_report)
     return build_outcome(build_result(report, counts))
+
+
+async def finish_report(attempt: SubmissionAttempt) -> FileReport:
+    """Return the final status report. That of a resent submission says which errors have been closed since."""
+    context, submission, checked = attempt.context, attempt.submission, attempt.checked
+    was_sent_before = attempt.earlier is not None and attempt.earlier.content_digest in submission.digests
+    if was_sent_before and submission.report.form == "records":
+        checked.report = await mark_closed_errors(context.tx, submission, checked, sender=context.envelope.sender)
+    return checked.report
 
 
 def _is_mere_repetition(attempt: SubmissionAttempt) -> bool:

@@ -5,6 +5,7 @@ records may have changed since. For example, a pharmacy sends a file on Monday, 
 Monday's file again on Wednesday and Thursday. Both replies warn that the fill stays void, but only Wednesday's is emailed.
 """
 
+from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Final
@@ -17,13 +18,17 @@ from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration, load_checks_and_registrations
 from handlers.dispensing.checks.replacements import order_replacements
 from handlers.dispensing.intake.repeats import SettledPharmacies
-from messages.asap.report import RESULT_CHECKS, FileReport
-from store.dispensing import repeats, unlisted_faults
+from messages.asap.report import RESULT_CHECKS, FileReport, is_variant
+from store.contract import Transaction
+from store.dispensing import repeats, submissions, unlisted_faults
+from store.dispensing.dispensations import Content
+from store.fill_rows import FillKey
 
 _RECOMPUTED_CHECKS: Final = ("R33", "R34")
 """The warnings that a record is outdated, or differs from the stored one. The comparison finds them again if they still hold.
 
-It does not find most warnings that a fill is reported twice (R32), so those are kept from the earlier report.
+It does not find most warnings that a fill is reported twice (R32), so those are kept from the earlier report while
+both records are active.
 """
 _StoredReport = Mapping[str, Any]
 _Warnings = dict[str, str | None]
@@ -56,11 +61,12 @@ class ResentFile:
         checked = CheckedSubmission(replace(submission, runs=settled_runs), register_checks, registrations)
         checked.relocate(await resolve_former_numbers(context.tx, checked.runs, registrations))
         runs = await order_replacements(context.tx, checked.runs)
+        accepted = list(_list_accepted_records(runs, full_report))
         return cls(
             earlier_seq=earlier_seq,
             earlier_report=earlier_report,
-            settled=replace(settled, report=_drop_recomputed(full_report)),
-            differences=await compare_with_stored(context.tx, _list_accepted_records(runs, full_report)),
+            settled=replace(settled, report=await _drop_outdated_warnings(context.tx, full_report, accepted)),
+            differences=await compare_with_stored(context.tx, accepted),
             registrations=registrations,
         )
 
@@ -69,9 +75,10 @@ class ResentFile:
         """Return whether the submission was not sent before."""
         return not self.earlier_seq
 
-    def has_same_warnings(self, report: FileReport) -> bool:
+    def is_unchanged(self, report: FileReport) -> bool:
         """Return whether the earlier report still describes the result."""
-        return _index_warnings(self.earlier_report["faults"]) == _index_listed_warnings(report)
+        has_same_warnings = _index_warnings(self.earlier_report["faults"]) == _index_listed_warnings(report)
+        return has_same_warnings and not any(fault.is_closed for fault in report.all_faults)
 
     async def record_new_warnings(
         self, context: AnyContext, submission: ParsedSubmission, report: FileReport
@@ -109,9 +116,27 @@ def _list_accepted_records(runs: Sequence[StoredRun], earlier_report: _StoredRep
     return (record for record in list_records(runs) if record.line not in rejected_lines)
 
 
-def _drop_recomputed(report: _StoredReport) -> _StoredReport:
+async def _drop_outdated_warnings(
+    tx: Transaction, report: _StoredReport, accepted: Sequence[SentRecord]
+) -> _StoredReport:
+    """Return a report without the warnings that are recomputed, and those of a duplicate that has been voided since."""
     kept = [fault for fault in report["faults"] if fault["check"] not in _RECOMPUTED_CHECKS]
-    return {**report, "faults": kept}
+    doubled_lines = {fault["line"] for fault in kept if _is_about_two_records(fault)}
+    doubled = {record.line: record.content for record in accepted if record.line in doubled_lines}
+    prescriptions = {(content.dispenser, content.prescription_number) for content in doubled.values()}
+    stored = await submissions.load_stored_records(tx, prescriptions) if prescriptions else ()
+    active_counts = Counter(_name_fill(record.identity) for record in stored if record.state == "active")
+    resolved_lines = {line for line, content in doubled.items() if active_counts[_name_fill(content)] < 2}
+    current = [fault for fault in kept if not (fault["line"] in resolved_lines and _is_about_two_records(fault))]
+    return {**report, "faults": current}
+
+
+def _is_about_two_records(fault: Mapping[str, Any]) -> bool:
+    return fault["check"] == "R32" and not is_variant(fault["message"], "R32.active")
+
+
+def _name_fill(record: Content | FillKey) -> tuple[str, str, int]:
+    return record.dispenser, record.prescription_number, record.fill_number
 
 
 def _index_listed_warnings(report: FileReport) -> _Warnings:

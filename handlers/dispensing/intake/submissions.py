@@ -35,6 +35,7 @@ from handlers.dispensing.intake._attempts import (
     answer_repetition,
     check_attempt,
     email_status_report,
+    finish_report,
     store_status_report,
 )
 from handlers.dispensing.intake._file_voids import void_transaction
@@ -98,10 +99,10 @@ async def store_submission(
     _defer_if_unregistered(attempt)
 
     result = await _apply(attempt)
-    reply = build_result(attempt.checked.report, result.counts)  # This is the final status report, as JSON.
-    await store_status_report(attempt, reply)
+    await store_status_report(attempt, build_result(attempt.checked.report, result.counts))
     await _follow_up(attempt, result)
 
+    reply = build_result(await finish_report(attempt), result.counts)  # This is the final status report, as JSON.
     await email_status_report(attempt, result.counts)
     summary = {name: value for name, value in reply.items() if name != "faults"}  # Faults are errors and warnings.
     context.publish("submission.processed", summary)
