@@ -48,6 +48,8 @@ class PrescriberAlert(NamedTuple):
     raised_on: date
     supply: Supply
     risk: Risk
+    counted: frozenset[RecordKey]
+    """The fills that count on any day of its episode."""
 
 
 class _Period(NamedTuple):
@@ -119,6 +121,7 @@ def _find_episode_alerts(
     rule: Rule, episode: _Episode, rises: Sequence[DoseRise], fills: CountedFills, policy: Policy
 ) -> Iterator[PrescriberAlert]:
     stages = _periods_from([rise.rose_on for rise in rises], episode.period.last_on)
+    counted = frozenset(use.supply.key for use in episode.uses)
     for rise, stage_uses in zip(rises, _split_uses(episode.uses, stages), strict=True):
         start_days = sorted(use.first_on for use in stage_uses)
         new_fill_days = sorted(use.first_on for use in stage_uses if use.origin == "new")
@@ -137,7 +140,7 @@ def _find_episode_alerts(
                 predates_upgrade=first_use.first_on not in new_fill_days,
                 window_days=policy.alert_window_days,
             )
-            yield PrescriberAlert(rule, first_use.first_on, first_use.supply, risk)
+            yield PrescriberAlert(rule, first_use.first_on, first_use.supply, risk, counted)
 
 
 def _build_episode(runs: Sequence[_Run], uses: Iterable[_Use]) -> _Episode | None:

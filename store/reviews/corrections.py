@@ -60,9 +60,10 @@ async def load_by_former_keys(tx: Transaction, keys: Collection[str]) -> list[Co
     return [Correction._make(row) for row in rows]
 
 
-async def load_followed(tx: Transaction, keys: Iterable[str]) -> list[Correction]:
+async def load_followed(tx: Transaction, keys: Collection[str]) -> list[Correction]:
     """Return the corrections through which these keys inherit from a former one."""
-    return [Correction._make(row) for key in keys for row in await tx.rows("corrections.followed_to", patient_key=key)]
+    rows = await tx.rows("corrections.followed_to", keys=json.dumps(sorted(keys))) if keys else ()
+    return [Correction._make(row) for row in rows]
 
 
 async def replace(tx: Transaction, former_key: str, corrections: Iterable[Correction]) -> None:
