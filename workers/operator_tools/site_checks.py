@@ -6,6 +6,7 @@ its text. A check whose name ends in ``unseen`` could not be made. Large modules
 # ruff: noqa: PLC0415
 
 from collections.abc import Awaitable, Callable, Collection
+from contextlib import suppress
 from pathlib import Path
 
 from handlers.program.roles import MissingRole, load_roles
@@ -18,7 +19,14 @@ from store.engines import age
 from store.recovery import identity
 from workers.broker.findings import Finding, finding, worst_first
 from workers.broker.topology import plan_topology
-from workers.factory import build_management_client, get_workers_user, list_configured_users, now, open_store
+from workers.factory import (
+    build_management_client,
+    build_programme,
+    get_workers_user,
+    list_configured_users,
+    now,
+    open_store,
+)
 from workers.settings import Settings
 from workers.settings.descriptions import describe_settings
 from workers.settings.sources import warn_of_unknown_variables
@@ -30,7 +38,38 @@ async def examine_configuration(settings: Settings) -> list[Finding]:
     warnings = warn_of_unknown_variables(setting.name for setting in describe_settings(settings))
     warnings += list_ineffective_settings(settings, now())
     findings = [finding("settings.ineffective", "settings", warning=warning) for warning in warnings]
-    return [*await _examine_roles(settings), *findings]
+    return [
+        *await _examine_roles(settings),
+        *findings,
+        *_examine_wildcards(settings),
+        *await _examine_on_call(settings),
+    ]
+
+
+def _examine_wildcards(settings: Settings) -> list[Finding]:
+    """Find the logins that may sign in as any user. The workers' own needs that for the operators' commands."""
+    users = {user for user, patterns in settings.publishers.items() if "*" in patterns} - {get_workers_user(settings)}
+    acting_users = (user for user in sorted(users) if "account_holders" in settings.speaks_for.get(user, ()))
+    return [finding("settings.wildcard", "settings", user=user) for user in acting_users]
+
+
+async def _examine_on_call(settings: Settings) -> list[Finding]:
+    """Find the people who are emailed about critical tickets, but may not answer them (rules 73, 74)."""
+    from handlers.context import Context
+    from handlers.rights.administrators import classify_address, is_address_listed
+
+    staff = (*settings.support_staff, *settings.administrators)
+    unlisted = [address for address in settings.on_call if not is_address_listed(address, staff)]
+
+    async def find_admins(tx: Transaction) -> list[str]:
+        context = Context(tx=tx, programme=build_programme(settings), now=now())
+        return [address for address in unlisted if await classify_address(context, address) == "admin_account"]
+
+    admins: Collection[str] = ()
+    if unlisted:
+        with suppress(PmpError, OSError):  # The check of the roles reports that the database cannot be read.
+            admins = await _read_if_created(settings, find_admins) or ()
+    return [finding("settings.on_call", "settings", address=address) for address in unlisted if address not in admins]
 
 
 async def _examine_roles(settings: Settings) -> list[Finding]:
