@@ -2,7 +2,6 @@
 
 import asyncio
 import json as jsonlib
-import sys
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 from urllib.parse import unquote, urlsplit
@@ -167,7 +166,7 @@ def _print_all_publishers(
     if json:
         print_json({**kinds_by_user, **dict.fromkeys(dispensers_by_login, added_kinds())})
         return
-    rows = [(user, text) for user, allowed_kinds in kinds_by_user.items() for text in _format_kinds(allowed_kinds)]
+    rows = [(user, _format_kinds(allowed_kinds)) for user, allowed_kinds in kinds_by_user.items()]
     rows += _build_login_rows(dispensers_by_login)
     print_table("Publishers", _COLUMNS, rows, empty="no broker user is allowed to send messages (PMP_PUBLISHERS)")
 
@@ -179,16 +178,14 @@ def _build_login_rows(dispensers_by_login: Mapping[str, Sequence[str]]) -> list[
     ]
 
 
-def _format_kinds(allowed: Sequence[str]) -> Sequence[str]:
-    """Return one row per kind for a pipe, where scripts search for it. A terminal gets one row of patterns."""
-    if not allowed or not sys.stdout.isatty():
-        return allowed
+def _format_kinds(allowed: Sequence[str]) -> str:
+    """Return the kinds, with a pattern such as ``ticket.*`` for each complete family. ``--json`` has every kind."""
     incomplete_families = {kind.partition(".")[0] for kind in all_kinds() if kind not in allowed}
     patterns = set()
     for kind in allowed:
         family = kind.partition(".")[0]
         patterns.add(kind if family in incomplete_families else f"{family}.*")
-    return [", ".join(sorted(patterns))]
+    return ", ".join(sorted(patterns))
 
 
 @publishers_app.command

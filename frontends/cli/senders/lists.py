@@ -13,7 +13,7 @@ from pydantic import BaseModel
 
 from frontends.cli.app import EXIT_FAILURE, EXIT_OK, AsJson, WrongUse, load_site_settings, require_broker_url
 from frontends.cli.bulk_actions import build_operator_app_id
-from frontends.cli.output import format_table_time, print_json, print_list, print_table
+from frontends.cli.output import format_table_time, print_json, print_line, print_list, print_table, print_wrapped
 from frontends.cli.replies import print_reply
 from frontends.cli.usage_errors import check_account_id
 from frontends.command_support.terminal import print_stderr
@@ -25,7 +25,7 @@ from handlers.program.dates import format_count
 from handlers.registry import handlers
 from messages.dispensation import DispensationListRequested
 from messages.list import PUBLIC_LISTS, LinkedPerson, ListedPatient, ListedStep, ListName, ListPage, ListRequested
-from messages.lists.today import TodayRow
+from messages.lists.today import TodayRow, TodaySection
 from workers.client import Publisher
 from workers.history_client import NotAnswered, ask_privately
 
@@ -156,12 +156,31 @@ def _replace_fields_with_options(readers: str) -> str:
 
 
 def _show(page: ListPage) -> None:
-    """Print a table of the fields that fit into one. --json has all."""
-    columns = list(type(page.items[0]).model_fields) if page.items else []
-    rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
-    print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
+    if sections := [item for item in page.items if isinstance(item, TodaySection)]:
+        for section in sections:
+            _print_section(section)
+    else:
+        _print_items(page)
     if page.next:
         print_stderr(f"To see more, add --after '{page.next}'.")
+
+
+def _print_section(section: TodaySection) -> None:
+    """Print a section of the Dashboard as the daily email shows it."""
+    print_wrapped(f"{section.title} ({section.number})" if section.number else section.title)
+    print_wrapped(section.to_do, indent="  ")
+    for row in section.rows:
+        print_wrapped(_format_task(row), indent="  - ", rest="    ")
+    if section.left_out:
+        print_wrapped(f"and {section.left_out} more in --only {section.key}", indent="  ")
+    print_line()
+
+
+def _print_items(page: ListPage) -> None:
+    """Print a table of the fields that fit into one. --json has all."""
+    columns = [name for name in type(page.items[0]).model_fields if name != "cursor"] if page.items else []
+    rows = [[_format_cell(getattr(item, column)) for column in columns] for item in page.items]
+    print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
 
 
 def _format_cell(value: object) -> object:
@@ -181,8 +200,6 @@ def _format_cell(value: object) -> object:
             cell = "; ".join(str(item_cell) for item_cell in item_cells if item_cell)
         case ListedStep():
             cell = f"{value.act}: {value.text}" if value.text else value.act
-        case TodayRow():
-            cell = _format_task(value)
         case bool():
             cell = "yes" if value else None
         case BaseModel():  # only --json has it

@@ -3,7 +3,6 @@
 import base64
 import hashlib
 import json
-import sys
 from dataclasses import replace
 from datetime import date
 
@@ -120,14 +119,8 @@ async def test_a_login_for_the_sample_pharmacy_can_send_the_sample_file(site):
     assert "R21" not in {check for check, *_ in faults(report)}
 
 
-def test_a_terminal_gets_a_row_for_each_user_and_a_pipe_one_for_each_kind(broker, pmp, monkeypatch):
+def test_each_user_has_one_row(broker, pmp, monkeypatch):
     monkeypatch.setenv("PMP_PUBLISHERS", '{"gateway": ["dispensation.*", "ticket.opened"]}')
     monkeypatch.setenv("PMP_SPEAKS_FOR", '{"gateway": ["account_holders"]}')
-    monkeypatch.setenv("COLUMNS", "80")
-
-    def rows():
-        return [line.split(maxsplit=1) for line in pmp("publishers", "list")[1].splitlines()[2:]]
-
-    assert rows() == [["gateway", kind] for kind in json.loads(pmp("publishers", "list", "--json")[1])["gateway"]]
-    monkeypatch.setattr(sys.stdout, "isatty", lambda: True)
-    assert rows() == [["gateway", "dispensation.*, ticket.opened"]]
+    rows = [line.split(maxsplit=1) for line in pmp("publishers", "list")[1].splitlines()[2:]]
+    assert rows == [["gateway", "dispensation.*, ticket.opened"]]
