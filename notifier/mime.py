@@ -67,6 +67,12 @@ def _is_plain(text: str) -> bool:
     return text.isascii() and text.isprintable() and "=?" not in text
 
 
+def read_recipient(message: MIMEPart) -> str:
+    """Return the address in To as it was written. Parsing the header would decode a mailbox that looks like ``=?utf-8?q?…?=``."""
+    written = dict(message.raw_items()).get("To", "")
+    return str(written).strip("<>").encode("utf-8", "surrogateescape").decode("utf-8", "replace")
+
+
 def build_email(headers: Mapping[str, str], text: str, html: str, attachments: Sequence[Attachment]) -> bytes:
     """Return an email with these encoded headers. The same arguments always give the same bytes."""
     # Character references keep the HTML in ASCII. Otherwise a single "·" would force an encoding that enlarges the whole page.

@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from notifier.folder import FolderTransport, read_folder
-from notifier.render import Notice, Renderer
+from notifier.render import Notice, Renderer, build_preview
 from notifier.transport import Accepted, ServerMisconfigured, Temporary
 
 
@@ -52,6 +52,16 @@ async def test_the_folder_can_be_read(tmp_path: Path, renderer: Renderer) -> Non
     assert last.notice == "account.locked"
     assert last.subject == "Your account has been locked for 10 minutes"
     assert "Hello Robin Alvarez," in last.text
+
+
+@pytest.mark.parametrize(
+    "address", ["=?utf-8?q?a=0D=0ABcc=3A_z?=@example.org", "=?utf-8?q?kim?=@example.org", "a=b?c@example.org"]
+)
+async def test_a_recipient_is_shown_as_it_was_written(tmp_path: Path, renderer: Renderer, address: str) -> None:
+    template = renderer.template("account.locked")
+    mail = renderer.render(Notice(template.name, address, "k", template.sample, datetime(2026, 1, 1, tzinfo=UTC)))
+    await FolderTransport(tmp_path).send(mail, nothing)
+    assert [stored.to for stored in read_folder(tmp_path)] == [build_preview(mail).to] == [address]
 
 
 def test_no_folder_is_an_empty_list(tmp_path: Path) -> None:
