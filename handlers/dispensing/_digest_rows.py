@@ -53,7 +53,8 @@ def describe_unregistered(context: DigestContext, pharmacy: RegisterRejections, 
     if context.is_dashboard:
         text = f"{records} (submitted by {pharmacy.sender}); the pharmacy is {state}"
         return entry(text, reference=pharmacy.dispenser, name=name or f"Pharmacy ID {pharmacy.dispenser}")
-    return entry(f"{pharmacy.dispenser} ({state}), submitted by {{by}}: {records}", by=pharmacy.sender)
+    label = f"{name} ({pharmacy.dispenser}, {state})" if name else f"{pharmacy.dispenser} ({state})"
+    return entry(f"{label}, submitted by {{by}}: {records}", by=pharmacy.sender)
 
 
 def describe_waiting(context: DigestContext, waiting: AwaitingRegistration) -> DigestEntry:

@@ -145,7 +145,7 @@ def _describe_rows(part: EmailSection, shown: Sequence[DigestEntry]) -> Variable
     lines: list[JsonValue] = [section.format_email_row(entry) for entry in entries]
     if left_out := part.row_count - len(entries):
         lines.append(f"and {left_out} more")
-    has_count = part.item_count and not section.is_unavailable
+    has_count = part.item_count and section.is_listed and not section.is_unavailable  # The checkpoint is no list.
     return {
         "title": f"{section.title} ({part.item_count})" if has_count else section.title,
         "to_do": section.to_do,

@@ -10,6 +10,7 @@ from handlers.context import HandlerContext
 from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
+from handlers.dispensing.feedback._missing_data import find_named_dispensers
 from handlers.dispensing.feedback._report_parts import restrict_report
 from handlers.dispensing.feedback.report_recipients import find_report_recipients
 from handlers.dispensing.registry.contact_access import ContactAdvice
@@ -19,7 +20,9 @@ from messages.asap.report import FileReport, PharmacyCounts, needs_review
 from messages.asap.validation_errors import Fault, sanitize_identifier, split_faults
 from messages.asap.values import Pharmacy
 from messages.dispensation import DispensationFileUploaded
+from messages.message import normalize_address
 from store.dispensing.dispensations import Counts
+from store.dispensing.dispensers import Dispenser
 
 _ROWS_MAX: Final = 5000
 """A notice cannot have more rows (notifier/template_variables.py). So many faults make an attachment of about 3 MB."""
@@ -41,7 +44,8 @@ async def mail_reports(
     ``counts`` says what became of each pharmacy's records, and ``sources`` has each one's entry in the register of
     dispensers. ``contact`` is the person who uploaded the file, if any.
     """
-    emails = _ReportEmails(context, read, checked, counts, sources, file_name)
+    named = await find_named_dispensers(context, read, contact) if read.salvaged else ()
+    emails = _ReportEmails(context, read, checked, counts, sources, file_name, [*dict.fromkeys(filter(None, named))])
     recipients = await find_report_recipients(context, read, sources, uploader=contact)
     # A sender's address in the settings is no pharmacy's contact, so its files need no query.
     sender_address = context.programme.submitters.get(context.envelope.sender)
@@ -60,6 +64,8 @@ class _ReportEmails:
     counts: Sequence[Counts]
     registrations: Sequence[PharmacyRegistration]
     file_name: str
+    named: Sequence[Dispenser]
+    """The registered pharmacies that a failed file names, if its sender may report for them."""
 
     def send(self, address: str, indexes: Sequence[int], advice: ContactAdvice) -> None:
         """Email the part of the report that is about the pharmacies with these indexes."""
@@ -74,7 +80,9 @@ class _ReportEmails:
         rejected_voids = sum(self.checked.rejected_void_counts[index] for index in indexes)
         report = restrict_report(full_report, indexes, zero_reports=len(zero_reports), rejected_voids=rejected_voids)
         if report.form == "failed":
-            context.notify("submission.failed", address, file | _describe_faults(report))
+            context.notify(
+                "submission.failed", address, file | _describe_faults(report) | self._name_pharmacies(address)
+            )
         elif _is_plain_zero_report(report):
             context.notify("submission.zero_report", address, file | _limit_pharmacies(zero_reports))
         else:
@@ -82,6 +90,13 @@ class _ReportEmails:
             variables.setdefault("transaction", self.submission.control_number)  # A zero report may have no file.
             variables["zero_reports"] = zero_reports[:_ROWS_MAX]
             context.notify("submission.status_report", address, variables)
+
+    def _name_pharmacies(self, address: str) -> _Variables:
+        """Return the pharmacies of a failed file. A pharmacy's contact is told only of their own."""
+        own = [one for one in self.named if normalize_address(address) in map(normalize_address, one.contacts)]
+        is_sender = address == self.context.programme.submitters.get(self.context.envelope.sender)
+        pharmacies = own if own and not is_sender else self.named
+        return {"pharmacies": [one.name for one in pharmacies[:_ROWS_MAX]]} if pharmacies else {}
 
     def _describe_status(self, report: FileReport, indexes: Sequence[int]) -> _Variables:
         # A void has a single set of counts, for the whole transaction.

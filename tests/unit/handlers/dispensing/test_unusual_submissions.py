@@ -64,4 +64,4 @@ async def test_the_daily_email_names_the_only_pharmacy_of_a_file_with_a_mistyped
     month = await ReportingMonth.begin(bench.store)
     await month.send_file(2, fill(2), PHA03="AB1234567")
     (row,) = await month.listed_errors(10)
-    assert row.startswith("EXAMPLE PHARMACY, submitted by")
+    assert row.startswith("EXAMPLE PHARMACY (AB1234563), submitted by")

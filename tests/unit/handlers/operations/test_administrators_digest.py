@@ -49,7 +49,7 @@ async def test_rule_60_it_contains_the_heads_of_the_audit_trail(bench: HandlerBe
     heads = audit.format_heads(await bench.store.read(audit.heads))
     assert await bench.sweep(TODAY, "administrators_digest") == []
     await bench.sweep(TODAY + timedelta(days=6), "administrators_digest")
-    assert bench.digest == {"Audit trail checkpoint (1)": [heads]}
+    assert bench.digest == {"Audit trail checkpoint": [heads]}
     await bench.change(DEAD)
     await bench.sweep(TODAY + timedelta(days=7), "administrators_digest")
     assert bench.digest["Audit trail checkpoint"] == [heads]

@@ -318,7 +318,7 @@ async def test_rule_28_an_alert_is_shown_also_when_the_next_days_digest_was_miss
         notices.append(["ALERT-1" in str(mail.facts) for mail in mails])
         await clinic.change(f"INSERT INTO sweep_runs VALUES ('administrators_digest', '{day}', '{day}', 'one', 0)")
         if day == NOW.date():  # A Monday always has an email.
-            assert clinic.digest == {"Audit trail checkpoint (1)": await clinic.audit_checkpoint()}
+            assert clinic.digest == {"Audit trail checkpoint": await clinic.audit_checkpoint()}
     assert notices == [[False, False], [True, True], []]
 
 
