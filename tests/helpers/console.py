@@ -12,7 +12,7 @@ from typing import Any
 
 import pytest
 from playwright.async_api import Browser as Chromium
-from playwright.async_api import Page, async_playwright
+from playwright.async_api import Page, WebError, async_playwright
 
 from frontends.console.app import ROUTES, console_app
 from frontends.console.request_context import ConsoleState
@@ -42,6 +42,8 @@ _FLAGS = (
     "--no-sandbox", "--disable-gpu", "--disable-quic", f"--disable-features={','.join(_FEATURES_OFF)}",
     "--kiosk", "--animation-duration-scale=0", "--in-process-gpu", "--disable-software-rasterizer",  # no window frame to draw
 )  # fmt: skip
+
+_script_errors: list[WebError] = []
 
 Rehearse = Callable[[Sequence[int]], Awaitable[Rehearsal]]
 
@@ -131,7 +133,15 @@ async def signed_in(opened: Chromium, site: ConsoleState, **options: Any) -> Asy
 async def browser() -> AsyncIterator[Chromium]:
     async with async_playwright() as playwright:
         opened = await playwright.chromium.launch(**chromium(), args=list(_FLAGS))
+        opened.on("context", lambda context: context.on("weberror", _script_errors.append))
         try:
             yield opened
         finally:
             await opened.close()
+        check_scripts()
+
+
+def check_scripts() -> None:
+    """Fail if a script on any page has thrown an error since the last check."""
+    errors, _script_errors[:] = [found.error.stack or found.error.message for found in _script_errors], []
+    assert errors == [], errors

@@ -5,10 +5,10 @@ import shutil
 from pathlib import Path
 
 import pytest
-from playwright.async_api import async_playwright, expect
+from playwright.async_api import expect
 
 from docs.site.build import ROOT, SiteError, build_site
-from tests.helpers.console import chromium
+from tests.helpers.console import browser
 
 GUIDE = Path("docs", "guide.md").as_posix()
 GUIDE_TEXT = """# Guide
@@ -78,8 +78,8 @@ def test_the_sidebar_must_list_exactly_the_pages(tmp_path: Path, sidebar: tuple[
 @pytest.mark.tool
 async def test_the_search_takes_a_question_and_needs_no_server(built_site: Path) -> None:
     requested: list[str] = []
-    async with async_playwright() as playwright, await playwright.chromium.launch(**chromium()) as browser:
-        page = await browser.new_page(offline=True)
+    async with browser() as opened:
+        page = await opened.new_page(offline=True)
         page.on("request", lambda request: requested.append(request.url))
         await page.goto((built_site / "index.html").as_uri())
         await page.locator(".md-search__button").click()
@@ -91,8 +91,8 @@ async def test_the_search_takes_a_question_and_needs_no_server(built_site: Path)
 
 @pytest.mark.tool
 async def test_the_colors_follow_the_browser_after_the_first_visit_too(built_site: Path) -> None:
-    async with async_playwright() as playwright, await playwright.chromium.launch(**chromium()) as browser:
-        page = await browser.new_page(offline=True)
+    async with browser() as opened:
+        page = await opened.new_page(offline=True)
         for preference, scheme in (("light", "default"), ("dark", "slate"), ("light", "default")):
             await page.emulate_media(color_scheme=preference)
             await page.goto((built_site / "index.html").as_uri())

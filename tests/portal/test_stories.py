@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from tests.helpers.console import browser
+from tests.helpers.console import browser, check_scripts
 from tests.portal.served import pmp_up, served_site
 
 pytestmark = [
@@ -25,6 +25,12 @@ for file in sorted(Path(__file__).with_name("stories").glob("*.py")):
     stories = {name: story for name, story in vars(importlib.import_module(name)).items() if name.startswith("test_")}
     assert not stories.keys() & globals().keys(), "two stories have one name"
     globals().update(stories)
+
+
+@pytest.fixture(autouse=True)
+def _no_script_errors():
+    yield
+    check_scripts()
 
 
 @pytest.fixture(scope="module")
