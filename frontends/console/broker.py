@@ -7,7 +7,6 @@ from starlette.responses import Response
 
 from frontends.console import safe_text
 from frontends.console.request_context import BrokerCheck, ConsoleContext
-from handlers.sweeps import sweeps
 from messages.errors import PmpError
 from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
@@ -43,7 +42,6 @@ async def broker_page(context: ConsoleContext) -> Response:
         places={place.name: place for place in places.assess(snapshot, places.BrokerCounts(queues)).queues},
         pauses=pauses_by_component,
         relays=RELAYS,
-        queue_names=_list_queue_names(queues, pauses_by_component.keys()),
         last_check=last_check,
         problems=problems,
         remedy=advice,
@@ -64,12 +62,6 @@ async def _load_queues(settings: Settings) -> tuple[Sequence[Depth], _Outage | N
     except PmpError as error:
         text = "RabbitMQ works, but its management API has failed, so only messages that no consumer holds are counted."
         return queues, _Outage(title=None, text=f"{text} {error}")
-
-
-def _list_queue_names(queues: Sequence[Depth], paused_names: Collection[str]) -> list[str]:
-    """Return the queues that can be paused or resumed. A paused one is listed even while RabbitMQ is down."""
-    paused_queues = set(paused_names) - RELAYS.keys() - sweeps().keys()
-    return sorted({queue.name for queue in queues} | paused_queues)
 
 
 def _summarize_queues(queues: Sequence[Depth], paused_names: Collection[str]) -> str:

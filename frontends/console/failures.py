@@ -82,6 +82,9 @@ async def cause_page(context: ConsoleContext) -> Response:
     )
     # The form sends this number back, so that an action leaves out dead letters that arrive after the page was shown.
     last_letter_number = max((letter["no"] for letter in newest_letters), default=0)
+    letter_numbers = await context.site.store.read(
+        lambda tx: dead_letters.numbers_of_cause(tx, cause, upto=last_letter_number)
+    )
     failures = _Failures(failed, retried)
     failed_count = failed.count if failed else 0
     # A message that fails its trial keeps its time of receipt, so only a new incident begins after the last step.
@@ -96,6 +99,7 @@ async def cause_page(context: ConsoleContext) -> Response:
         failed_count=failed_count,
         rows=newest_letters,
         last_letter_number=last_letter_number,
+        oldest_letter_number=min(letter_numbers, default=0),
         rehearsal_size=min(failed_count, REHEARSED_MAX),
         rehearsal=last_rehearsal,
         outcomes=_list_outcomes(last_rehearsal) if last_rehearsal else (),
@@ -189,6 +193,10 @@ async def decide(context: ConsoleContext) -> Response:
 async def _replay_oldest(
     context: ConsoleContext, cause: str, letter_numbers: Sequence[int], decision: Decision
 ) -> Response:
+    if any(
+        shown < letter_numbers[0] for shown in context.numbers("oldest")
+    ):  # as after the first click of a double click
+        return context.redirect(f"/failures/{cause}", "That message has already been replayed or discarded.")
     result = await _try_one(context, letter_numbers[0], decision)
     context.site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
     context.site.last_step_at[cause] = context.now

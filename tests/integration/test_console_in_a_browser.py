@@ -11,6 +11,8 @@ from playwright.async_api import Page
 
 from frontends.console.app import ROUTES
 from frontends.servers.web import create_sign_in_link
+from store.operations import paused
+from store.operations.audit import Operator
 from tests.helpers.console import browser, real_time, served_console, signed_in
 from tests.helpers.databases import rows, sqlite_store
 from tests.helpers.running import runs_well
@@ -144,3 +146,25 @@ async def test_a_causes_page_follows_a_replay_that_fails_again(failed: Processor
         await page.evaluate("refresh()")
         assert await page.inner_text("h1") == "3 ticket.opened messages failed"
         assert "Pending" not in await page.inner_text("#why")
+
+
+@pytest.mark.tool
+async def test_enter_resumes_the_component_whose_link_was_followed(tmp_path) -> None:
+    async with (
+        sqlite_store(tmp_path / "pmp.db") as store,
+        served_console(store) as site,
+        browser() as opened,
+        signed_in(opened, site) as page,
+    ):
+        await store.write(
+            lambda tx: paused.pause(tx, "mail", operator=Operator("bo"), reason="Maintenance.", now=site.clock())
+        )
+        await page.goto("/")
+        await page.get_by_role("link", name="Resume mail").click()
+        await page.wait_for_url("**/broker#why-mail")
+        assert await violations(page) == []
+        await page.keyboard.type("It is back.")
+        async with page.expect_navigation():
+            await page.keyboard.press("Enter")
+        assert "mail has been resumed" in await page.inner_text("main")
+        assert not await store.read(paused.pauses)

@@ -72,6 +72,18 @@ async def test_a_trial_replay_tells_a_partial_success_from_a_full_one(desk: Desk
     assert text in await desk.said(f"/failures/{cause}", {"do": "try", "upto": "2", "why": "Fixed."})
 
 
+async def test_a_double_click_replays_one_message(desk: Desk, monkeypatch) -> None:
+    monkeypatch.setattr(
+        failures, "_await_outcome", AsyncMock(return_value=TrialResult(SafeText("Done."), is_good=True))
+    )
+    path = f"/failures/{await fail(desk.site.store, 3)}"
+    await desk.sign_in()
+    for oldest, open_count in (("1", 2), ("1", 2), ("2", 1)):
+        await desk.said(path, {"do": "try", "upto": "3", "oldest": oldest, "why": "Fixed."})
+        assert len(await rows(desk.site.store, "SELECT no FROM dead_letters WHERE state = 'open'")) == open_count
+    assert 'name="oldest" value="3"' in (await desk.browser.get(path)).text
+
+
 async def test_a_filter_without_matches_does_not_hide_other_outgoing_messages(desk: Desk) -> None:
     await desk.site.store.write(lambda tx: at_night(tx, datetime.now(UTC), failures=1))
     await change(desk.site.store, "UPDATE outbox SET state = 'sent' WHERE name <> 'account.password_reset'")

@@ -51,7 +51,9 @@ async def test_the_alert_about_a_pause_links_to_the_page_that_can_resume_it(benc
 
     after_the_alert = overview.rpartition(f"The component {component} has been paused")[2]
     assert re.search(r'class="button[^>]*href="([^"]+)"', after_the_alert)[1] == path
-    assert re.search(rf'<option[^>]*(value="{component}"|>{component}<)', await open_page(bench, path))
+    assert re.search(
+        f"<option>{component}<" if path == "/schedule" else f">Resume {component}<", await open_page(bench, path)
+    )
 
 
 @pytest.mark.parametrize(

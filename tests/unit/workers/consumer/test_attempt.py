@@ -63,6 +63,12 @@ def test_after_its_last_attempt_a_message_is_a_dead_letter(number: int) -> None:
     )
 
 
+@pytest.mark.parametrize("number", [1, 5])
+def test_a_conflict_is_explained(number: int) -> None:
+    decision = decide_after_failure(Conflict("The session ended."), Attempt([TICKET], NOW, number), NOW, POLICY)
+    assert (decision.reason if isinstance(decision, Dead) else decision).text.endswith("Conflict. The session ended.")
+
+
 def test_rule_111_a_question_about_a_patient_never_waits_in_the_store() -> None:
     """The sender is told at once, and asks again."""
     question = replace(TICKET, kind="history.requested")
