@@ -17,7 +17,7 @@ from pydantic import (
 
 from messages.history import AnswerKey
 from messages.history_report import Rule, Shown
-from messages.lists.accounts import ListedAccount, ListedChange
+from messages.lists.accounts import ListedAccount, ListedChange, OpenResetLink
 from messages.lists.dispensers import ListedDispenser, ListedSender, UncorrectedFile
 from messages.lists.figures import ListedFigures
 from messages.lists.investigators import ListedAgency, ListedCase
@@ -89,6 +89,7 @@ ListName = Literal[
     "records",
     "registration",
     "registrations",
+    "reset_link",
     "reviews_due",
     "senders",
     "submissions",
@@ -97,7 +98,7 @@ ListName = Literal[
     "today",
     "uncorrected_files",
 ]
-PUBLIC_LISTS: Final = frozenset({"programme", "terms"})
+PUBLIC_LISTS: Final = frozenset({"programme", "reset_link", "terms"})
 """The lists that can be read without signing in."""
 Mark = Annotated[
     str,
@@ -214,6 +215,8 @@ class ListedPatient(Shown):
     last_name: str = ""
     first_name: str = ""
     date_of_birth: Day | None = None
+    animal_name: str | None = None
+    """Present if the patient is an animal. The other names are then its owner's."""
 
 
 class DueReview(Shown):
@@ -369,7 +372,8 @@ class ConductCase(Shown):
 class ListedDocument(Shown):
     """A document of a registration. ``location`` is the portal's own reference (rule 62).
 
-    ``document`` is its type, and ``lacks`` lists its deficiencies. If ``is_stored`` is true, the database has its file.
+    ``document`` is its type, and ``lacks`` lists its deficiencies, which ``reason`` may explain. If ``is_stored`` is true,
+    the database has its file.
     """
 
     document_id: str
@@ -383,6 +387,7 @@ class ListedDocument(Shown):
     received_at: Timestamp
     added_by: str | None = None
     is_stored: bool = False
+    reason: str | None = None
 
 
 class Question(Shown):
@@ -530,6 +535,7 @@ Item = (
     | ListedTicket
     | MissingDays
     | OpenError
+    | OpenResetLink
     | OwnPharmacy
     | PostedAlert
     | RaisedAlert
@@ -565,6 +571,7 @@ _ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
     "records": ListedRecord,
     "registration": ListedRegistration,
     "registrations": ListedRegistration,
+    "reset_link": OpenResetLink,
     "reviews_due": DueReview,
     "senders": ListedSender,
     "submissions": Submission,

@@ -13,7 +13,7 @@ from jinja2 import ChoiceLoader, DictLoader, Environment, PackageLoader, StrictU
 from frontends.patient_report import assessments, fills, gaps, wording
 from frontends.patient_report.timeline import DAY, format_percent
 from frontends.patient_report.view import build_view
-from handlers.patients.names import letters_of
+from handlers.patients.names import SUFFIXES, all_words, parse_generation
 from messages.history import Animal, Criteria, OtherName
 from messages.history_report import HistoryAnswer, HistoryReport, ListedPerson
 from messages.values.role_titles import role_title
@@ -132,17 +132,21 @@ def report_summary(report: HistoryReport, listed: Sequence[ListedPerson] = (), a
     return text.replace("\u00a0", " ").strip()
 
 
+def _spell(value: object) -> str:
+    """Return a name or date without case, accents, punctuation, spaces and a suffix such as Sr."""
+    return "".join(word for position, word in enumerate(all_words(str(value))) if not (position and word in SUFFIXES))
+
+
 def describe_differences(person: ListedPerson, criteria: Criteria, other_names: Sequence[OtherName] = ()) -> str:
     """Name the details in which a candidate differs from the closest searched name, such as "first name and date of birth"."""
     labels = {"first_name": "first name", "last_name": "last name", "date_of_birth": "date of birth"}
 
     def compare(searched: Criteria) -> list[str]:
-        # ``letters_of`` ignores case, accents, punctuation and spaces.
-        return [
-            label
-            for name, label in labels.items()
-            if letters_of(str(getattr(person, name))) != letters_of(str(getattr(searched, name)))
+        differing = [
+            label for name, label in labels.items() if _spell(getattr(person, name)) != _spell(getattr(searched, name))
         ]
+        generations = {parse_generation(f"{one.first_name} {one.last_name}") for one in (person, searched)}
+        return [*differing, "suffix"] if len(generations) > 1 else differing
 
     searches = [criteria, *(criteria.model_copy(update=dict(name)) for name in other_names)]
     differing = min(map(compare, searches), key=len)

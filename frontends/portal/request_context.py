@@ -323,7 +323,7 @@ class RequestContext:
     ) -> Parsed:
         """Return one row of a list; ``only`` is the row's ID. If there is none, the user gets "Page not found".
 
-        The page's forms without ``depends_on`` are refused if the row changes. The public lists have settings, not records.
+        The page's forms without ``depends_on`` are refused if the row changes. Public lists, such as the settings, do not count.
         """
         try:
             page = await self.read(ListRequested, ListPage, list=name, only=only, **fields)

@@ -11,11 +11,17 @@ from handlers.lists.word_patterns import build_name_parameters
 from handlers.registration.form import find_form_warnings, hash_form, warn_of_missing_npi
 from handlers.registration.states import (
     PENDING_STATES,
+    WAITS_ON_PROGRAMME,
     Pending,
     Requirement,
     list_unmet_requirements,
 )
-from handlers.registration.transitions import get_requested_role, load_progress, load_registration_expiry
+from handlers.registration.transitions import (
+    get_requested_role,
+    load_progress,
+    load_registration_expiry,
+    load_with_new_state,
+)
 from messages.list import AskedSupervisor, ListedDocument, ListedRegistration, ListRequested, Question
 from messages.lists.registrations import FormWarning, Need
 from messages.values.date_display import format_date
@@ -54,7 +60,13 @@ def _choose_query(request: ListRequested) -> str:
 )
 async def registrations(context: AnyContext, rows: Sequence[Row]) -> Sequence[ListedRegistration]:
     """Registrations with their forms, documents and warnings. Without a filter, only those pending a decision."""
-    return [await _describe_registration(context, row, is_for_administrator=True) for row in rows]
+    items = [await _describe_registration(context, row, is_for_administrator=True) for row in rows]
+    is_queue = (
+        _choose_query(context.message) == "lists_registrations.waiting" or context.message.state in WAITS_ON_PROGRAMME
+    )
+    if is_queue and not context.message.only:
+        return [item for item in items if item.state in WAITS_ON_PROGRAMME]
+    return items
 
 
 async def _describe_registration(context: AnyContext, row: Row, *, is_for_administrator: bool) -> ListedRegistration:
@@ -64,6 +76,8 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
     application = await stored.get(tx, registration_id)
     assert application is not None, "the query found it"
     role = get_requested_role(context, application)
+    if role.supervisor:  # The stored state does not follow a supervisor's suspension until the next morning.
+        application = await load_with_new_state(context, registration_id) or application
 
     unmet: Sequence[Requirement] = ()
     other_agencies = None
@@ -85,6 +99,7 @@ async def _describe_registration(context: AnyContext, row: Row, *, is_for_admini
     return row_to_model(
         ListedRegistration,
         row,
+        state=application.state,
         form=application.applicant,  # the completed registration form
         form_version=hash_form(application.applicant),  # lets an approval detect that the form has changed since
         missing=[requirement.text for requirement in unmet],

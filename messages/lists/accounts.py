@@ -1,4 +1,4 @@
-"""The rows of the lists ``account``, ``accounts`` and ``changes``."""
+"""The rows of the lists ``account``, ``accounts``, ``changes`` and ``reset_link``."""
 
 from datetime import date
 from typing import Final, Literal
@@ -80,6 +80,12 @@ class ListedChange(Shown):
     approver: Literal["reader", "another", "nobody"] | None = None
     reason: str | None = None
     newer_data: tuple[str, ...] | None = None
+
+
+class OpenResetLink(Shown):
+    """A password reset link that still works (rule 36)."""
+
+    expires_at: Timestamp
 
 
 class SharedNumber(Shown):
@@ -179,6 +185,8 @@ class ListedAccount(Shown):
     can_add_dea_number: bool | None = None
     requests: tuple[ListedChange, ...] | None = None
     delisted_by: str | None = None
+    roster_no: int | None = None
+    """With ``delisted_by``, the number of that agency's current roster. Two rosters can have the same date."""
     shared_numbers: tuple[SharedNumber, ...] | None = None
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None

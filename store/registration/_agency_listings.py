@@ -28,6 +28,7 @@ class CurrentList(NamedTuple):
     sent_on: str
     stored_keys: tuple[str, ...]
     """The agency's key in the database. There are several if its name was once stored with different punctuation."""
+    no: int
 
 
 class Drop(NamedTuple):

@@ -22,6 +22,7 @@ class Document:
     state: Literal["received", "accepted", "deficient"]
     lacks: tuple[str, ...]
     """The codes of the deficiencies that an administrator found."""
+    reason: str | None = None
 
 
 async def insert(tx: Transaction, message: RegistrationDocumentReceived, *, seq: int) -> bool:
@@ -40,6 +41,7 @@ async def record_decision(tx: Transaction, message: ApprovalDocumentJudged, *, n
         message,
         state=message.verdict,
         lacks=" ".join(message.deficiencies),
+        reason=message.reason if message.deficiencies else None,
         judged_by=message.administrator,
         judged_at=now,
     )
@@ -56,7 +58,7 @@ async def latest(tx: Transaction, registration_id: str) -> Mapping[str, Document
     documents_by_type = {}
     for row in await tx.rows("documents.latest", registration_id=registration_id):
         deficiencies = tuple((row["lacks"] or "").split())
-        documents_by_type[row["document"]] = Document(row["document_id"], row["state"], deficiencies)
+        documents_by_type[row["document"]] = Document(row["document_id"], row["state"], deficiencies, row["reason"])
     return documents_by_type
 
 

@@ -195,7 +195,8 @@ async def test_another_portals_document_shows_its_location_and_is_previewed_once
 
 
 async def test_a_damaged_document_has_a_warning_instead_of_a_preview(portal, admin):
-    person = await complete_applicant(portal)
+    person = await portal.applicant()
+    await upload(portal, person, "identity_form", png("form"))
     await upload(portal, person, "photo_id", png("damaged"), is_in_folder=True)
     path = f"/admin/registrations/{person.id}"
     assert "missing or damaged" not in (await admin.open(path)).text

@@ -123,13 +123,16 @@ async def test_a_veterinarian_gets_the_animal_and_not_its_owner(portal, doctor):
     vet = await portal.person("Veterinarian")
     pet = {"species": "02", "animal_name": "REX"}
     await fills(portal, vet, "Maria", "Quillfeather", patient=pet, product_id=BENZODIAZEPINE)
+    await portal.catch_up()
     owner = {"Owner's first": "Maria", "Owner's last": "Quillfeather", "Owner's date": BORN_ON, "This is a": True}
     browser = await searched(portal, vet, owner | {"Animal's name": "Rex"})
     assert browser.title.startswith("Rex")
     assert "Oxycodone" not in browser.text
+    assert "Animal patient" in browser.text and "Incomplete" not in browser.text
     await browser.follow("Report a concern about a patient")
     await browser.press("Submit concern", {"Concern": "Diversion", "What did": "Lost twice."})
     assert "Lost twice." in browser.text
+    assert "Rex (animal), owner Maria Quillfeather" in browser.text
 
 
 @pytest.mark.parametrize("first_name", ["Maria", "Ursula"])

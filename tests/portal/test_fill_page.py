@@ -621,3 +621,13 @@ async def test_a_correction_names_the_record_to_void_if_two_quantities_are_activ
     portal.clock.later(minutes=3)
     page = await practice.correct({"Days' supply": "5"})
     assert "Void the record with quantity 20. Keep the new record with quantity 30." in page.text
+
+
+async def test_a_quantity_is_corrected_back_to_its_first_value_without_a_warning(practice):
+    first = practice.answers["Quantity"]
+    await practice.enter()
+    await practice.correct({"Quantity": "77"})
+    practice.answers["Quantity"] = "77"
+    browser = await practice.correct({"Quantity": first})
+    assert browser.title == CORRECTED and "had voided" not in browser.text
+    assert practice.stored("quantity") == [(first,)]

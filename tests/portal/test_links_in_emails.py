@@ -140,6 +140,9 @@ class Readers(HandlerBench):
                 assert self.is_over, f"{recipient} cannot sign in to open {link}"
                 return
             await past_new_terms(browser, link)
+        if self.is_over and name == "reset":  # The link has been used.
+            self.expect(browser, recipient, link, browser.status == 410 and "Get a new link" in browser.text)
+            return
         is_right = re.search(words, browser.title, re.IGNORECASE) if words else path.rpartition("/")[2] in browser.text
         self.expect(browser, recipient, link, browser.status == 200 and is_right)
 

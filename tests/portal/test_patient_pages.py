@@ -259,3 +259,18 @@ async def test_a_list_of_cards_is_loaded_and_ends_none_unnoticed(portal, monkeyp
     await admin.press("Deactivate cards not in file", {"I have confirmed that the file": True})
     assert "You deactivated 1 card" in admin.text
     assert "Deactivate cards not in file" not in admin.text
+
+
+async def test_an_older_form_does_not_undo_a_repeated_merge(portal):
+    doctor, admin, colleague = await portal.person(), await administrator(portal), await administrator(portal)
+    for first_name in ("Robert", "Bob"):
+        await fills(portal, doctor, first_name, "Quill", patient={"gender": "M"})
+    await compare_patients(portal)
+    await (await admin.open("/admin/patients/1")).press("Merge records", WHY)
+    portal.clock.later(seconds=5)
+    await (await colleague.open("/admin/patients/1")).press("Undo merge", WHY)
+    await colleague.press("Merge records", WHY)
+    await admin.press("Undo merge", WHY)
+    assert "What has changed: the decision about these records." in admin.text
+    await fills(portal, doctor, "Bob", "Quill", patient={"gender": "M"})
+    assert "has been undone" in (await admin.press("Undo merge")).text

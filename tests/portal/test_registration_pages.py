@@ -7,13 +7,14 @@ import pytest
 
 from frontends.cli.installers import admin as command
 from frontends.portal import documents
-from messages.account import AccountDeactivated, AccountTermsPublished
+from messages.account import AccountDeactivated, AccountSuspended, AccountTermsPublished
 from messages.approval import ApprovalAgencyListReceived, ApprovalSupervisorDecided
 from messages.errors import Permanent
 from messages.registration import RegistrationInformationSupplied
 from tests.helpers.databases import change
 from tests.portal.in_process import portal_in
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, PASSWORD
+from tests.portal.registrations import complete_applicant, png, upload
 
 pytestmark = pytest.mark.long
 
@@ -188,3 +189,42 @@ async def test_the_first_administrator_is_approved_by_a_command(portal, monkeypa
         await command.approve(doctor.email, why="First administrator")
     assert await command.approve(chief.email.upper(), why="First administrator") == 0
     assert (await opened(portal, chief, "/admin/registrations")).status == 200
+
+
+async def test_another_reason_for_a_replacement_reaches_the_applicant(portal):
+    chief, person = await portal.person(ADMIN), await complete_applicant(portal)
+    staff = await opened(portal, chief, f"/admin/registrations/{person.id}")
+    await staff.press("Request replacement", {"Problems with": "The document cannot be accepted for another"})
+    assert "other reason" in staff.error_at("What must be corrected?")
+    await staff.press("Request replacement", {"What must be corrected?": "It is <b>another</b> state's form."})
+    assert any(
+        "<b>another</b> state's form" in " ".join(mail.text.split()) for mail in await portal.mails(person.email)
+    )
+    assert "It is <b>another</b> state's form." in (await opened(portal, person, f"/registrations/{person.id}")).text
+    assert "state's form" not in (await staff.press("Accept Notarized")).text
+
+
+@pytest.mark.parametrize("is_rejected", [False, True])
+async def test_an_earlier_upload_stays_in_view_unless_it_was_rejected(portal, is_rejected):
+    chief, person = await portal.person(ADMIN), await portal.applicant()
+    await upload(portal, person, "photo_id", png("front"))
+    staff = await opened(portal, chief, f"/admin/registrations/{person.id}")
+    if is_rejected:
+        await staff.press("Request replacement", {"Problems with": "The document is not legible"})
+    await upload(portal, person, "photo_id", png("back"))
+    await staff.open(staff.path)
+    assert (len(staff.main.all("img")), "Replaced documents" in staff.text) == (1 if is_rejected else 2, is_rejected)
+
+
+async def test_a_registration_is_not_ready_while_its_supervisor_is_suspended(portal):
+    chief, doctor = await portal.person(ADMIN), await portal.person()
+    person = await portal.applicant(DELEGATE, supervisor=doctor)
+    for document in ("identity_form", "photo_id"):
+        await upload(portal, person, document, png(document))
+    await portal.does(ApprovalSupervisorDecided, registration_id=person.id, supervisor=doctor.email, decision="approve")
+    for is_ready in (True, False):
+        own = await opened(portal, person, f"/registrations/{person.id}")
+        assert ("We have everything we need" in own.text) == is_ready
+        assert (person.name in (await opened(portal, chief, "/admin/registrations")).text) == is_ready
+        await portal.does(AccountSuspended, account_id=doctor.id, administrator=ADMINISTRATOR, ground="other")
+    assert "Pending supervisor approval" in (await opened(portal, chief, "/admin/registrations?state=pending")).text

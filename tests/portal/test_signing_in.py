@@ -127,3 +127,15 @@ async def test_everybody_reads_every_version_of_the_terms_as_text(portal):
     assert "not available here" in (await browser.open("/terms")).text
     assert "not currently in effect. Read the current terms <b>Old</b>" in (await browser.open("/terms/1")).text
     assert (await browser.open("/terms/3")).status == 404
+
+
+async def test_a_reset_link_that_no_longer_works_shows_no_form(portal):
+    person, browser, links = await portal.person(), await portal.browser(), []
+    for _ in range(2):
+        await (await browser.open("/forgot-password")).press("Send link", {"Email address": person.email})
+        links.append(await portal.link(person.email, "password_reset"))
+    replaced, current = links
+    assert (await browser.open(replaced)).title == "This link is no longer valid"
+    answers = {"Link from the email": current, "New password": "Autumn-leaves-77!", "Confirm": "Autumn-leaves-77!"}
+    assert "has been changed" in (await (await browser.open(current)).press("Set password", answers)).text
+    assert (await browser.open(current)).title == "This link is no longer valid"

@@ -217,3 +217,8 @@ async def test_a_renewal_that_cannot_be_right_is_rejected(bench):
 async def test_a_renewal_cannot_shorten_a_registration(bench, days, outcome):
     await load(bench, -100)
     assert await renew(bench, expires_on=day(days)) == outcome
+
+
+async def test_a_renewal_with_a_mistyped_year_can_be_corrected(bench):
+    await load(bench, 1)
+    assert await renew(bench, expires_on=day(1100)) == await renew(bench, expires_on=day(370)) == "active"

@@ -209,6 +209,7 @@ LISTS = {
     "reviews_due": {"reader": CLINICIANS},
     "senders": BY_ADMINISTRATOR,
     "submissions": OWN_PHARMACIES,
+    "reset_link": None,
     "terms": None,
     "today": BY_ADMINISTRATOR,
     "tickets": {

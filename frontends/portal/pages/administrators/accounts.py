@@ -275,7 +275,7 @@ def _list_dependencies(account: ListedAccount, action_name: str) -> Mapping[str,
     new_addresses = [request.value for request in account.requests or () if request.what == "address"]
     mfa_changes = [change for change in account.changes if change.what in ("factor_added", "factor_removed")]
     by_action: dict[str, Mapping[str, object]] = {
-        "keep": {"the user’s reported change": account.in_question, "the agency’s roster": account.delisted_by},
+        "keep": {"the user’s reported change": account.in_question, "the agency’s roster": account.roster_no},
         "confirm-numbers": {"the numbers that other accounts share": account.shared_numbers},
         "confirm-name": {},
         "name": {},

@@ -132,10 +132,10 @@ async def _render_registration(
 
 
 async def _detect_preview_types(context: RequestContext, registration: ListedRegistration) -> dict[str, str | None]:
-    """Return the media type of each current document's stored copy, by its ID. Another portal's document may have none."""
+    """Return the media type of each shown document's stored copy, by its ID. Another portal's document may have none."""
     return {
         uploaded.document_id: await _detect_preview_type(context, uploaded)
-        for uploaded in registration_parts.current_documents(registration)
+        for uploaded in registration_parts.list_shown_documents(registration)
     }
 
 
@@ -191,6 +191,8 @@ def build_document_actions(
         is_multiple=True,
         errors={"missing": "Select at least one problem with the document."},
     )
+    hint = f"This will be emailed to the {owner_noun}."
+    reason = Text("reason", "What must be corrected?", hint=hint, rows=2, is_optional=True)
     for uploaded in registration.documents:
         ids = {"document_id": uploaded.document_id}
         versions = [other for other in registration.documents if other.document == uploaded.document]
@@ -199,10 +201,13 @@ def build_document_actions(
         refuse = Form(
             context,
             problems,
+            reason,
             name=f"refuse-{uploaded.document_id}",
             button="Request replacement",
             depends_on=depends_on,
         )
+        if "other" in (refuse.values.get("deficiencies") or ()) and not refuse.values["reason"]:
+            refuse.fail("Enter the other reason why the document cannot be accepted.", "reason")
         actions += [
             FormAction(
                 accept, ApprovalDocumentJudged, ids | {"verdict": "accepted"}, "The document has been accepted."

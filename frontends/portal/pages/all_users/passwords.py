@@ -39,6 +39,8 @@ async def forgot_password(context: RequestContext) -> Response:
 @page("/reset/{id}", "anyone")
 async def reset_password(context: RequestContext) -> Response:
     """Set a new password with the link from the email."""
+    if not (context.posted.texts or (await context.read_list("reset_link", only=context.path["id"])).items):
+        return render_expired_link(context, "/forgot-password")
     form = await _build_password_form(context, LinkSecret("token"), _USERNAME, button="Set password")
     if await form.send(AccountPasswordReset, reset_id=context.path["id"]):
         return _sign_in_again(context)

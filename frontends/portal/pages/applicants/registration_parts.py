@@ -180,6 +180,13 @@ def current_documents(registration: ListedRegistration) -> list[ListedDocument]:
     return [*latest_by_type.values(), *(upload for upload in registration.documents if upload.document == "other")]
 
 
+def list_shown_documents(registration: ListedRegistration) -> list[ListedDocument]:
+    """Return the current documents, and earlier ones that nobody has rejected. One may be the other side of an ID."""
+    current = current_documents(registration)
+    shown = [upload for upload in registration.documents if upload in current or upload.state != "deficient"]
+    return sorted(shown, key=lambda upload: list(DOCUMENTS).index(upload.document))
+
+
 def list_documents_to_send(registration: ListedRegistration) -> list[str]:
     """Return the types of the required documents that are missing or must be replaced."""
     return [

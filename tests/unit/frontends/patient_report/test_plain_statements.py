@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from frontends.fhir.bundle import BundleBuilder
-from frontends.patient_report.page import answer_page, report_page, report_summary
+from frontends.patient_report.page import answer_page, describe_differences, report_page, report_summary
 from frontends.patient_report.view import build_view
 from frontends.patient_report.wording import format_number
 from messages.history_report import (
@@ -184,6 +184,17 @@ def test_a_list_says_what_differs_from_another_record_or_from_the_search(likenes
     )
     answer = HistoryAnswer(message_id="m", request_id="r", outcome="choose", persons=(robin,))
     assert words in answer_page(answer, report().criteria, "ADA")
+
+
+@pytest.mark.parametrize(("ending", "words"), [(" SR", "suffix"), ("S SR", "last name and suffix"), ("S", "last name")])
+def test_a_suffix_is_not_a_different_last_name(ending, words):
+    criteria = report().criteria
+    names = {
+        "first_name": criteria.first_name,
+        "last_name": criteria.last_name + ending,
+        "date_of_birth": criteria.date_of_birth,
+    }
+    assert describe_differences(ListedPerson(**BILL | names), criteria) == words
 
 
 @pytest.mark.parametrize("reader", [{}, {"thresholds": None, "assessments": None, "cautions": ()}])
