@@ -17,7 +17,7 @@ from typing import Final, NamedTuple
 from nicknames import NickNamer
 
 from bench.load import dea_number
-from bench.matching_people import ZIP_CODES, Record, stranger
+from bench.matching.people import ZIP_CODES, Record, stranger
 from messages.values.identifiers import npi_is_valid
 from tests.helpers.vendor import PHARMACY, account
 

@@ -11,7 +11,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from bench.matching_people import Record, Seen
+from bench.matching.people import Record, Seen
 from handlers.outcomes import Done
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.names import encode_sound

@@ -9,10 +9,10 @@ from itertools import combinations
 from pathlib import Path
 from random import Random
 
-from bench.matching_figures import Figure
-from bench.matching_model import count_absent
-from bench.matching_people import Record, records_in
-from bench.matching_site import MatchingSite, key_of, new_site
+from bench.matching.figures import Figure
+from bench.matching.model import count_absent
+from bench.matching.people import Record, records_in
+from bench.matching.site import MatchingSite, key_of, new_site
 from handlers.patients.keys import use_secret
 from tests.helpers.databases import rows
 from tests.helpers.records import NOW

@@ -1,4 +1,4 @@
-"""Score pairs of records with Splink: ``python -m bench.matching_splink FOLDER RECORDS SCORES``.
+"""Score pairs of records with Splink: ``python -m bench.matching.splink FOLDER RECORDS SCORES``.
 
 ``bench.matching`` starts this in the environment that has Splink. The model is trained on the labels of the tuning half.
 """
@@ -12,7 +12,7 @@ import duckdb
 import splink.comparison_library as compare
 from splink import DuckDBAPI, Linker, SettingsCreator, block_on
 
-from bench.matching_people import SEED, Record, write
+from bench.matching.people import SEED, Record, write
 
 _BITS_MIN: Final = 0
 _GUARD: Final = "gamma_first_name >= 1 AND gamma_born_on >= 3"

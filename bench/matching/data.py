@@ -1,4 +1,4 @@
-"""Write the files of the matching benchmark: ``python -m bench.matching_data FOLDER``.
+"""Write the files of the matching benchmark: ``python -m bench.matching.data FOLDER``.
 
 Run it in an environment of its own, which bench/README.md describes. The project does not depend on these packages.
 """
@@ -21,7 +21,7 @@ import pseudopeople
 from jellyfish import jaro_winkler_similarity
 from nicknames import NickNamer
 
-from bench.matching_people import HAS_MIDDLE, HAS_NUMBER, HAS_PHONE, SEED, ZIP_CODES, Record, stranger, write
+from bench.matching.people import HAS_MIDDLE, HAS_NUMBER, HAS_PHONE, SEED, ZIP_CODES, Record, stranger, write
 
 Row = Mapping[str, str]
 Stranger = tuple[str, str, str, str, str]

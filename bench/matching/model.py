@@ -6,7 +6,7 @@ from functools import cache
 from pathlib import Path
 from typing import Any
 
-from bench.matching_people import Record, read
+from bench.matching.people import Record, read
 from handlers.patients import model, name_variants, value_frequencies
 from store.contract import Store
 from store.patients.identities import Identity

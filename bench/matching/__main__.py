@@ -17,7 +17,7 @@ _PARTS = ("people", "strangers", "febrl", "speed")
 
 def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m bench.matching", description=__doc__)
-    parser.add_argument("folder", type=Path, help="written by bench.matching_data")
+    parser.add_argument("folder", type=Path, help="written by bench.matching.data")
     parser.add_argument("--half", choices=("tuning", "held-out"), default="held-out")
     parser.add_argument("--persons", type=int, default=sys.maxsize, help="so many are asked for among strangers")
     parser.add_argument("--split", type=int, default=sys.maxsize, help="so many with two keys are asked for")
@@ -30,7 +30,7 @@ def _arguments() -> argparse.Namespace:
     given = parser.parse_args()
     given.only = given.only or [*_PARTS, *(["splink"] if given.splink else [])]
     if not (given.folder / "strangers.csv").is_file():
-        parser.error("The folder lacks the files of bench.matching_data.")
+        parser.error("The folder lacks the files of bench.matching.data.")
     if min(given.persons, given.split, given.febrl) < 1:
         parser.error("--persons, --split and --febrl must be at least 1.")
     if "splink" in given.only and not given.splink:
@@ -41,7 +41,7 @@ def _arguments() -> argparse.Namespace:
 
 
 async def _measure(given: argparse.Namespace) -> None:
-    from bench import matching_figures as figures  # noqa: PLC0415 - only now is it known which version to import
+    from bench.matching import figures  # noqa: PLC0415 - only now is it known which version to import
 
     def show(found: Iterable[figures.Figure]) -> None:
         for one in found:
@@ -62,7 +62,7 @@ async def _measure(given: argparse.Namespace) -> None:
     if "strangers" in given.only:
         show(await figures.strangers(given.folder))
     if "merges" in given.only:
-        from bench.matching_merges import merges  # noqa: PLC0415 - as above
+        from bench.matching.merges import merges  # noqa: PLC0415 - as above
 
         show(await merges(given.folder, given.half, given.persons, given.seed))
     if "febrl" in given.only:

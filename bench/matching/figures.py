@@ -11,9 +11,9 @@ from itertools import combinations, permutations
 from pathlib import Path
 from typing import NamedTuple
 
-from bench.matching_model import comparison, count_absent
-from bench.matching_people import STRANGER, Record, Seen, read, records_in, stranger, write
-from bench.matching_site import key_of, new_site
+from bench.matching.model import comparison, count_absent
+from bench.matching.people import STRANGER, Record, Seen, read, records_in, stranger, write
+from bench.matching.site import key_of, new_site
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.keys import use_secret
 from handlers.patients.names import encode_sound
@@ -167,8 +167,8 @@ def splink(scene: Scene, folder: Path, python: Path) -> Iterator[Figure]:
     with tempfile.TemporaryDirectory(prefix="pmp-bench-") as name:
         records, scores = Path(name, "records.csv"), Path(name, "scores.csv")
         write(records, scene.by_id.values())
-        command = [python, "-m", "bench.matching_splink", folder.resolve(), records, scores]
-        subprocess.run(command, check=True, cwd=Path(__file__).parents[1])
+        command = [python, "-m", "bench.matching.splink", folder.resolve(), records, scores]
+        subprocess.run(command, check=True, cwd=Path(__file__).parents[2])
         scored = [(one, other, float(bits), guarded == "1") for one, other, bits, guarded in read(scores)]
     for title, least, is_guarded in (("Splink, 10 bits", 10, False), ("Splink guarded, 0 bits", 0, True)):
         found: dict[str, dict[str, float]] = defaultdict(dict)

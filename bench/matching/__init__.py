@@ -1,0 +1,1 @@
+"""Measure patient matching on public data. See docs/evaluation.md."""
