@@ -1,13 +1,13 @@
 """Download the FDA's drug files, over verified TLS and within limits for size and time."""
 
 from collections.abc import Collection
-from http.client import HTTPException, HTTPMessage, HTTPResponse
+from functools import partial
 from importlib import metadata
 from time import monotonic
 from typing import IO, Final
-from urllib.error import HTTPError
 from urllib.parse import urljoin
-from urllib.request import HTTPRedirectHandler, HTTPSHandler, Request, build_opener
+
+import httpx2
 
 from frontends.cli.output import progress_bar
 from frontends.cli.program_staff.drug_loads import LIMITS, read_stream
@@ -24,27 +24,6 @@ _BOT_FILTER: Final = "/apology_objects/"
 _BLOCKED: Final = "the FDA's bot filter is blocking this machine"
 _READ_TIMEOUT_SECONDS: Final = 60
 _DOWNLOAD_SECONDS_MAX: Final = 3600
-_BLOCK_BYTES: Final = 256 * 1024
-
-
-class _CheckedRedirects(HTTPRedirectHandler):
-    """Checks each redirect before it is followed. Whoever can alter one unverified hop could choose all later ones."""
-
-    def __init__(self, url: str, exempt: Collection[str]) -> None:
-        self._url = url
-        self._exempt = exempt
-
-    def redirect_request(
-        self, req: Request, fp: IO[bytes], code: int, msg: str, headers: HTTPMessage, newurl: str
-    ) -> Request | None:
-        try:
-            if _BOT_FILTER in newurl:
-                raise _build_download_error(self._url, _BLOCKED)
-            _check_address(newurl, self._exempt)
-        except Misconfigured, Transient:
-            fp.close()
-            raise
-        return super().redirect_request(req, fp, code, msg, headers, newurl)
 
 
 def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool) -> None:
@@ -56,39 +35,52 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
         Malformed: The file is too large.
     """
     _check_address(url, exempt)
-    request = Request(url, headers={"User-Agent": f"pmp/{metadata.version('pmp')}"})  # noqa: S310 - the setting is http or https
     try:
-        opener = build_opener(HTTPSHandler(context=client_context()), _CheckedRedirects(url, exempt))
-        with opener.open(request, timeout=_READ_TIMEOUT_SECONDS) as response:
-            expected_size = response.length
+        with (
+            httpx2.Client(
+                verify=client_context(),
+                timeout=_READ_TIMEOUT_SECONDS,
+                headers={"User-Agent": f"pmp/{metadata.version('pmp')}", "Accept-Encoding": "identity"},
+                follow_redirects=True,
+                event_hooks={"request": [partial(_check_request, url, exempt)]},
+            ) as client,
+            client.stream("GET", url) as response,
+        ):
+            if not response.is_success:
+                raise _build_download_error(url, f"the server returned HTTP {response.status_code}")
             _copy_body(response, into, url, quiet=quiet)
-    except HTTPError as error:
-        error.close()
-        raise _build_download_error(url, f"the server returned HTTP {error.code}") from None
-    except (OSError, HTTPException) as error:
+    except (OSError, httpx2.HTTPError, httpx2.InvalidURL) as error:
         raise _build_download_error(url, _explain_failure(error)) from None
-    if expected_size is not None and into.tell() < expected_size:
-        raise _build_download_error(url, f"the transfer ended after {into.tell():,} of {expected_size:,} bytes")
 
 
-def _explain_failure(error: OSError | HTTPException) -> str:
+def _check_request(first_url: str, exempt: Collection[str], request: httpx2.Request) -> None:
+    """Check each redirect before it is followed. Whoever can alter one unverified hop could choose all later ones."""
+    if _BOT_FILTER in request.url.path:
+        raise _build_download_error(first_url, _BLOCKED)
+    _check_address(str(request.url), exempt)
+
+
+def _explain_failure(error: Exception) -> str:
     if certificate_problem := explain_certificate_error(error):
         return f"this machine does not trust the server's certificate ({certificate_problem})"
-    return str(getattr(error, "reason", error))
+    return str(error).rstrip(".") or type(error).__name__
 
 
-def _copy_body(response: HTTPResponse, output: IO[bytes], url: str, *, quiet: bool) -> None:
+def _copy_body(response: httpx2.Response, output: IO[bytes], url: str, *, quiet: bool) -> None:
     """Copy a response's body into a file, within the limits for size and time."""
-    expected_size = response.length
+    expected_size = int(response.headers.get("Content-Length", 0))
     deadline = monotonic() + _DOWNLOAD_SECONDS_MAX
-    with progress_bar("Downloading", expected_size, quiet=quiet) as bar:
-        while block := response.read1(_BLOCK_BYTES):
-            output.write(block)
-            bar.move_to(output.tell())
-            if max(output.tell(), expected_size or 0) > LIMITS.bytes_max:
-                raise Malformed(f"The download is larger than {LIMITS.bytes_max:,} bytes.")
-            if monotonic() > deadline:
-                raise _build_download_error(url, "it took more than an hour")
+    with progress_bar("Downloading", expected_size or None, quiet=quiet) as bar:
+        try:
+            for block in response.iter_raw():
+                output.write(block)
+                bar.move_to(output.tell())
+                if max(output.tell(), expected_size) > LIMITS.bytes_max:
+                    raise Malformed(f"The download is larger than {LIMITS.bytes_max:,} bytes.")
+                if monotonic() > deadline:
+                    raise _build_download_error(url, "it took more than an hour")
+        except httpx2.RemoteProtocolError:
+            raise _build_download_error(url, f"the transfer ended after {output.tell():,} bytes") from None
 
 
 def download_bulk(directory_url: str, ndc_digits: int, *, exempt: Collection[str], quiet: bool) -> DrugFiles:
