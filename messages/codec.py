@@ -20,8 +20,9 @@ from messages.envelope import ASAP, Envelope
 from messages.errors import FieldFault, Invalid, Malformed, UnknownKind
 from messages.field_faults import fault_of, safe_field_name, translate_validation_error
 from messages.files.archives import is_archive
-from messages.files.documents import build_json_error, convert_json_to_utf8
+from messages.files.documents import build_json_error
 from messages.files.gunzip import gunzip
+from messages.files.text import convert_to_utf8
 from messages.message import RECEIVED, STORED, Message, field_names, find_model
 
 __all__ = ["Limits", "decode", "encode", "fault_of", "list_client_bodies", "safe_field_name", "unpacked_size"]
@@ -98,7 +99,7 @@ def decode(envelope: Envelope, limits: Limits, *, is_stored: bool = False) -> Me
     body = _unpack(envelope, limits, model)
     if model.content_type == ASAP:  # The body is the ASAP file itself, and not JSON.
         return model.model_validate({"body": body, "file_name": envelope.file_name})
-    return _from_json(model, convert_json_to_utf8(body), is_stored=is_stored)
+    return _from_json(model, convert_to_utf8(body), is_stored=is_stored)
 
 
 def unpacked_size(body: bytes, content_encoding: str) -> int:

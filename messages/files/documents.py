@@ -18,11 +18,6 @@ _PASTED_CHARACTERS: Final = tuple("\u00a0“”‘’")
 _TOML_HEADING: Final = re.compile(r"^[ \t]*\[[\w.-]+\]", re.MULTILINE)
 
 
-def convert_json_to_utf8(raw: bytes) -> bytes:
-    """Return JSON in UTF-8 without a byte order mark, as parsers need it."""
-    return convert_to_utf8(raw)
-
-
 def build_json_error(raw: bytes) -> Malformed:
     """Return the error for a body that a parser has rejected, with the cause and its location."""
     return Malformed(f"The body is not valid JSON: {_describe_json_error(raw)}.", field="body", code="not_json")
