@@ -88,7 +88,9 @@ _IDENTITIES = """
     INSERT INTO patient_identities SELECT born_on, 0, last_name, first_name, gender, zip, patient_key, sounds, last_sound
     FROM made_people WHERE pattern = {pattern} ON CONFLICT DO NOTHING"""
 _TREATMENTS = f"""
-    INSERT INTO treatments SELECT patient_key, {_DOCTOR}, began_on, prescribed_on, last_filled_on, supply_ends_on, ends_on,
+    INSERT INTO treatments (patient_id, prescriber, began_on, prescribed_on, last_filled_on, supply_ends_on, ends_on,
+        records, is_schedule_v_only, reviewed_on, due_on, missed)
+    SELECT patient_key, {_DOCTOR}, began_on, prescribed_on, last_filled_on, supply_ends_on, ends_on,
         records, is_schedule_v_only, reviewed_on, due_on, missed
     FROM made_people AS p CROSS JOIN made_courses AS c WHERE p.pattern = {{pattern}} AND c.pattern = p.pattern"""
 

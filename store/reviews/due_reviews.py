@@ -73,5 +73,5 @@ async def load_due_treatments(tx: Transaction, prescriber: str, *, today: date, 
     if not rows:
         return []
     listed = {(row["patient_id"], row["due_on"]) for row in rows}
-    running = await load_by_pairs(tx, since={(patient_id, prescriber): today.isoformat() for patient_id, _ in listed})
-    return [treatment for treatment in running if (treatment.patient_id, treatment.due_on) in listed]
+    running = await load_by_pairs(tx, since={(row["stored_id"], prescriber): today.isoformat() for row in rows})
+    return [course for course in running if (course.person or course.patient_id, course.due_on) in listed]

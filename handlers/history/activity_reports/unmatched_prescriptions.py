@@ -22,6 +22,9 @@ from store.patients import proposals
 from store.reviews import treatments
 from store.reviews.treatments import PatientRecord, RecordKey
 
+_CourseId = tuple[str, str]
+"""The first day and the person of a course, which identify it among those of one patient ID and prescriber."""
+
 
 class _Prescribing(NamedTuple):
     """What one review must precede: all that a prescriber wrote for a patient on one day."""
@@ -70,16 +73,18 @@ async def _find_unmatched_fills(
     return {fill.record.key for fill in suspects if missed[fill.prescribing] - others_courses[fill.record.key]}
 
 
-async def _find_namesakes_courses(tx: Transaction, patient_ids: set[str], policy: Policy) -> dict[RecordKey, set[str]]:
-    """Return for each record the days on which its prescriber's other courses began, if namesakes share its patient's ID."""
-    others: dict[RecordKey, set[str]] = defaultdict(set)
+async def _find_namesakes_courses(
+    tx: Transaction, patient_ids: set[str], policy: Policy
+) -> dict[RecordKey, set[_CourseId]]:
+    """Return for each record its prescriber's other courses, if namesakes share its patient's ID."""
+    others: dict[RecordKey, set[_CourseId]] = defaultdict(set)
     for shared_id in await proposals.select_mixed_up(tx, patient_ids):
         rows = [entry.row for person in await load_namesakes(tx, shared_id) for entry in person.entries]
         fills = await load_scheduled_fills(tx, [(shared_id, read_patient_record(row)) for row in rows])
         for course, other in permutations(await split_shared_courses(tx, shared_id, fills, (), policy), 2):
             if course.prescriber == other.prescriber:
                 for _, record, _, _ in course.fills:
-                    others[record.key].add(other.began_on)
+                    others[record.key].add((other.began_on, other.person))
     return others
 
 
@@ -95,8 +100,10 @@ async def _select_needing_review(tx: Transaction, records: Sequence[PatientRecor
     return needing_review
 
 
-async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: Roles) -> dict[_Prescribing, set[str]]:
-    """Return the missed reviews of these fills' patients, each with its courses' first days. Exempt prescribers have none."""
+async def _load_missed_reviews(
+    tx: Transaction, fills: Sequence[_Fill], roles: Roles
+) -> dict[_Prescribing, set[_CourseId]]:
+    """Return the missed reviews of these fills' patients, each with its courses. Exempt prescribers have none."""
     group_by_id = await load_renamed_ids(tx, {fill.patient_id for fill in fills})
     first_days = [((fill.patient_id, fill.record.prescriber), fill.record.filled_on) for fill in fills]
     # After a change of name, only the earlier name's treatment has the missed review, and it may have ended since.
@@ -111,5 +118,7 @@ async def _load_missed_reviews(tx: Transaction, fills: Sequence[_Fill], roles: R
         if treatment.prescriber not in exempt_numbers:
             same_ids = group_by_id.get(treatment.patient_id, [treatment.patient_id])
             for patient_id, written_on in product(same_ids, treatment.missed.split()):
-                missed[_Prescribing(patient_id, treatment.prescriber, written_on)].add(treatment.began_on)
+                missed[_Prescribing(patient_id, treatment.prescriber, written_on)].add(
+                    (treatment.began_on, treatment.person)
+                )
     return missed

@@ -266,7 +266,7 @@ async def test_the_cost_of_an_import_in_statements(open_site, store_url, monkeyp
 
         store.statements.clear()
         await site.settle(store)
-        assert store.statements["treatments.put_treatment"]
+        assert store.statements["treatments.put_course"]
         assert not store.statements["supplies.originals"]  # No alert was computed.
         assert store.statements["identities.sounding_alike"] == 1
         assert store.statements.total() < 3 * len(VISITS)

@@ -227,10 +227,13 @@ async def test_a_recorded_review_covers_the_patient_unless_its_zip_code_is_a_nam
 
 
 @pytest.mark.parametrize(("opened", "unreviewed_supply"), [("ANN", 31), ("BETH", 30)])
-async def test_the_activity_report_marks_only_the_namesake_who_was_not_reviewed(story, opened, unreviewed_supply):
+@pytest.mark.parametrize("second_day", [0, 1])
+async def test_the_activity_report_marks_only_the_namesake_who_was_not_reviewed(
+    story, opened, unreviewed_supply, second_day
+):
     """Each fill is told apart by its days' supply."""
     await story.fill(0, BETH, days_supply=90)
-    await story.fill(1, ANN, days_supply=91)
+    await story.fill(second_day, ANN, days_supply=91)
     await story.review(40, opened)
     await story.fill(40, ANN, days_supply=30)
     await story.fill(40, BETH, days_supply=31)
@@ -239,19 +242,22 @@ async def test_the_activity_report_marks_only_the_namesake_who_was_not_reviewed(
     assert unmatched == {90, 91, unreviewed_supply}
 
 
-async def treat_both(story):
+async def treat_both(story, second_day=2):
     await story.fill(0, ANN, days_supply=100)
-    await story.fill(2, BETH, days_supply=100)
+    await story.fill(second_day, BETH, days_supply=100)
 
 
-async def test_each_namesake_has_a_row_that_opens_her_own_report(story):
-    await treat_both(story)
-    for middle_name, left in (("ANN", 2), ("BETH", 1)):
+@pytest.mark.parametrize("second_day", [0, 2])
+async def test_each_namesake_has_a_row_that_opens_her_own_report(story, second_day):
+    await treat_both(story, second_day)
+    reviewed = []
+    for left in (2, 1):
         due = await story.read_due_rows(95)
         assert len(due) == left
         answer = await story.ask("SAM", *ROBIN, patient_id=due[0].patient.patient_id)
-        assert (answer.report.patient.middle_name, answer.review.is_complete) == (middle_name, True)
+        reviewed.append((answer.report.patient.middle_name, answer.review.is_complete))
         await story.settle()
+    assert (reviewed if second_day else sorted(reviewed)) == [("ANN", True), ("BETH", True)]
     assert await story.read_due_rows(95) == ()
 
 
