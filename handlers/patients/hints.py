@@ -147,10 +147,9 @@ async def _decide_likeness(
         pair_proposals = () if is_same_id else await proposals.load_by_patients(tx, person.decided_id, other.decided_id)
         if _share_key(person, other):
             pair_proposals = [proposal for proposal in pair_proposals if proposals.MOVED in proposal.evidence]
-        may_have_moved = any(proposal.state == "open" for proposal in pair_proposals)
-        if _were_all_declined(pair_proposals) or (
-            _are_clearly_separated(verdict, person, other) and not may_have_moved
-        ):
+        is_pending = any(proposal.state == "open" for proposal in pair_proposals)  # New evidence can reopen a match.
+        were_kept_apart = any([await proposals.was_declined(tx, proposal) for proposal in pair_proposals])
+        if not is_pending and (were_kept_apart or _are_clearly_separated(verdict, person, other)):
             continue
         if verdict.is_probable:
             return verdict.likeness
@@ -160,10 +159,6 @@ async def _decide_likeness(
 
 def _share_key(person: LoadedPatient, other: LoadedPatient) -> bool:
     return person.decided_id[:KEY_DIGITS] == other.decided_id[:KEY_DIGITS]
-
-
-def _were_all_declined(pair_proposals: Collection[proposals.Proposal]) -> bool:
-    return bool(pair_proposals) and all(proposal.state == "declined" for proposal in pair_proposals)
 
 
 def _are_clearly_separated(verdict: ComparisonResult, person: LoadedPatient, other: LoadedPatient) -> bool:

@@ -57,6 +57,10 @@ PATIENTS = {
     "namesake": Patient(
         _KATHERINE, "KATHY", "LOUISE", "F", "913570284", "8605550122", ("77 HARBOR RD", "06360"), ("6 HILL RD", "06766")
     ),
+    "twin": Patient(
+        _KATHERINE._replace(first_name="KATHLEEN"), "KATHY", "MARIE", "F", "725908143", "8605550111",
+        ("12 ELM ST", "06103"), ("18 BAY RD", "06768"),
+    ),
     "William": Patient(
         Name("WILLIAM", "OKAFOR", date(1975, 11, 23)), "BILL", "JOHN", "M", "572046813", "2035550133",
         ("5 MILL LN", "06511"), ("40 RIVER DR", "06767"),

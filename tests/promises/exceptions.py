@@ -55,11 +55,10 @@ def _was_left_unopened(diary: Diary, search: Search, record: Record) -> bool:
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
-    """The searched name has records of its own, or it is also a namesake's."""
+    """The prescriber has another patient under the searched name, or an administrator may have kept the two apart."""
     if search.name != record.name:
-        # The searched name fits both a woman and a man, and fills without a sex may be either's.
-        fits_two = {one.sex for one in diary.active_records if one.name == record.name} == {"F", "M", "U"}
-        return fits_two or any(version.name == search.name for version in diary.versions)
+        others = [one for one in diary.active_records if one.name == search.name]
+        return any(diary.has_patient_decision or one.form.prescriber == record.form.prescriber for one in others)
     has_namesake = any(one.name == record.name and one.form.patient != record.form.patient for one in diary.versions)
     if has_namesake and search.shown and all(shown.name != record.name for shown in search.shown):
         return True

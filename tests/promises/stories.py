@@ -57,16 +57,19 @@ _ACCOUNT_CHANGES = (
     partial(accounts.register_again, has_new_number=True),
 )  # fmt: skip
 _PHARMACY_CHANGES = ("sold", "sold", "renamed", "institutional", "closed on Wednesdays", "open every day", "reopened")
+_FIRST_TWIN_SEED = 2_000_000
+"""Lower seeds keep the stories with which they have found bugs."""
 
 
 def invent_story(seed: int) -> list[Step]:
-    return list(_Author(random.Random(seed)).write())
+    has_twin = seed >= _FIRST_TWIN_SEED and seed % 2 == 0
+    return list(_Author(random.Random(seed), has_twin=has_twin).write())
 
 
 class _Author:
     """Each ``_write_`` method yields the steps of one event."""
 
-    def __init__(self, chance: random.Random) -> None:
+    def __init__(self, chance: random.Random, *, has_twin: bool) -> None:
         self._chance, self._pick = chance, chance.choice
         self._theme = self._pick(list(_THEMES.values())).split()
         self._rates = {
@@ -76,6 +79,8 @@ class _Author:
         self._rates["middle_name"] = self._pick([0, 0.5, 1])
         self._rates["is_invalid"] /= 3
         self._patients = ["Katherine", *self._pick([[], [], ["namesake"], ["Katherine", "namesake"], ["William"]])]
+        if has_twin and self._patients[-1] != "Katherine":
+            self._patients[-1] = "twin"
         self._prescribers = chance.sample(list(PRESCRIBERS), self._pick([1, 2, 3]))
         self._fills: list[Step] = []
 

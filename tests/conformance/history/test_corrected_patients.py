@@ -227,7 +227,8 @@ async def test_a_chain_carries_nothing_from_or_through_somebody_else(office, spe
     await correct_in_steps(office, spellings, remedy)
     # The searches were for her own name and birth date, and her records became hers after them, so they count by themselves.
     was_searched_as_new = spellings[0] == MAN
-    assert (await count_accesses(office), await is_reviewed(office)) == (0, was_searched_as_new)
+    is_excused = "middle_name" in spellings[0]  # Her name is like the searched one, which no other patient has now.
+    assert (await count_accesses(office), await is_reviewed(office)) == (0, was_searched_as_new or is_excused)
     assert await audit_reports(office) == []
 
 

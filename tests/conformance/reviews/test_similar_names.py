@@ -10,6 +10,7 @@ from messages.patient import IdentifyingFacts, NamedPatient, PatientMergeDecline
 from messages.review import ReviewRecorded
 from tests.helpers.databases import rows
 from tests.helpers.histories import OFFICE, SearchOffice
+from tests.helpers.idle import run_until_idle
 from tests.helpers.missed_reviews import count_missed_reviews
 from tests.helpers.people import DELEGATE, link, open_account
 from tests.helpers.records import NOW, know_drugs
@@ -145,17 +146,24 @@ async def test_the_first_fill_of_the_twin_who_was_searched_ends_the_excuse(offic
 
 
 @pytest.mark.parametrize(
-    ("searched", "missed"),
-    [(("Maria", "Tanzy", BORN_ON), 0), (("Mari", "Tansy", BORN_ON), 1)],
-    ids=["hers", "either's"],
+    "searched", [("Maria", "Tanzy", BORN_ON), ("Mari", "Tansy", BORN_ON)], ids=["hers", "either's"]
 )
-async def test_a_colleagues_search_for_a_twin_ends_only_an_excuse_that_fits_both(office, searched, missed):
+async def test_a_colleagues_search_for_a_twin_ends_no_excuse(office, searched):
     await open_account(office.store, "COLLEAGUE", dea="AB1234563")
     await office.ask("SAM", *searched)
     await prescribe(office, ("Maria", "Tansy", BORN_ON))
     assert await count_missed_reviews(office, "SAM") == 0
     await add_history(office, ("Marie", "Tansy", BORN_ON))
     await office.ask("COLLEAGUE", "Marie", "Tansy", BORN_ON)
+    assert await count_missed_reviews(office, "SAM") == 0
+
+
+@pytest.mark.parametrize(("twins_prescriber", "missed"), [("AS1234563", 1), ("BT1234563", 0)], ids=["own", "another's"])
+async def test_only_the_prescribers_own_patient_ends_an_excuse(office, twins_prescriber, missed):
+    await office.ask("SAM", "Marie", "Tansy", BORN_ON)
+    await prescribe(office, ("Maria", "Tansy", BORN_ON))
+    prescriber = {"dea": twins_prescriber, "last_name": "OTHER", "first_name": "BO"}
+    await office.fills("Marie", "Tansy", BORN_ON, days_supply=3, quantity="6", prescriber=prescriber)
     assert await count_missed_reviews(office, "SAM") == missed
 
 
@@ -195,6 +203,21 @@ async def test_an_administrators_refusal_of_the_match_ends_the_excuse(office, se
     decision = {"administrator": "a@example.org", "reason": "They are sisters."}
     await office.send(PatientMergeDeclined(proposal=number, **decision))
     assert await count_missed_reviews(office, "SAM") == 1
+
+
+@pytest.mark.parametrize(
+    ("namesakes_prescriber", "missed"), [("AS1234563", 1), ("BT1234563", 0)], ids=["own", "another's"]
+)
+async def test_a_search_for_a_new_patients_own_name_excuses_after_a_refusal(office, namesakes_prescriber, missed):
+    prescriber = {"dea": namesakes_prescriber, "last_name": "OTHER", "first_name": "BO"}
+    await office.fills(*ELIZABETH, days_supply=3, quantity="6", prescriber=prescriber, patient={"gender": "M"})
+    await office.read_all()
+    await office.ask("SAM", *ELIZABETH)
+    await prescribe(office, ELIZABETH)
+    await run_until_idle(TreatmentsProjection(office.store, office.programme, lambda: NOW, "one"))
+    ((number,),) = await rows(office.store, "SELECT no FROM patient_proposals")
+    await office.send(PatientMergeDeclined(proposal=number, administrator="a@example.org", reason="They are two."))
+    assert await count_missed_reviews(office, "SAM") == missed
 
 
 async def test_an_excuse_moves_no_due_date_and_survives_a_rebuild(office):
