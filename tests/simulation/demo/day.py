@@ -103,7 +103,7 @@ def _report(script: Script, cast: Cast, people: list[Person], size: Day, today: 
         lines = [filing.line(pharmacy, on(today - 1), is_good=number % 80 != 7) for number in range(size.records)]
         filing.file(pharmacy, today, FILES_AT, lines)
     filing.broken(pharmacies[0], today, FILES_AT)
-    filing.zero(pharmacies[1], today, FILES_AT, on(today - 1), on(today - 1))
+    filing.zero(pharmacies[1], today, FILES_AT, on(today - 2), on(today - 2))  # a day without fills
     script.lines[first] = replace(script.lines[first], times=2)  # its sender got no answer, and published it again
     again = script.lines[first + 1]  # the same file as another message
     script.say(today, "19:00", again.message, sender=again.sender, handed=again.handed)
