@@ -42,12 +42,17 @@ def made_at(now: datetime) -> datetime:
     return now.astimezone(_ZONE) - timedelta(minutes=1)
 
 
+def _last_name(no: int) -> str:
+    """Return a unique name. Every tenth has an accent, as in a real state."""
+    return f"Alder{no}" if no % 10 else f"Peña{no}"
+
+
 def record_body(no: int, today: date) -> bytes:
     """Return a unique JSON record of about 1 KB."""
     record = DispensationRecordSubmitted(
         dispenser=Dispenser(dea=dea_number(no % _SENDERS), npi="1234567893", name="EXAMPLE PHARMACY OF THE OLD TOWN"),
         patient=Patient(
-            last_name=f"Alder{no}", first_name="Robin", middle_name="Quinn", address=f"{no} Example Street",
+            last_name=_last_name(no), first_name="Robin", middle_name="Quinn", address=f"{no} Example Street",
             address_2="Building B, third floor, second door", city="Hartford", state="CT", zip="06103",
             phone="8605550100", date_of_birth=date(1980, 2, 14), gender="F", species="01", id_qualifier="06",
             id=f"{no:09d}", country="US",
@@ -82,7 +87,7 @@ def file_body(no: int, records: int, now: datetime) -> bytes:
                 fixed
                 | {
                     "PAT03": f"{place:09d}",
-                    "PAT07": f"Alder{place}",
+                    "PAT07": _last_name(place),
                     "PAT12": f"{place} Example Street",
                     "DSP02": f"RX{no}-{place}",
                 }

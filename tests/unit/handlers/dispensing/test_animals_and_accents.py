@@ -30,9 +30,10 @@ def read(body):
     [
         (file("Šimek").encode("cp1252"), "Šimek"),
         (file("Peña").encode().replace(b"EXAMPLE PHARMACY", b"JO\x92S PHARMACY"), "Peña"),
+        (file("Trần").encode().replace(b"Example Road", b"Calle San Mart\xc3"), "Trần"),
         (file("Larch", "02", "ZOÉ").replace("~", "§").encode("cp1252"), "Larch"),
     ],
-    ids=["Windows", "one stray byte", "a terminator after an accent"],
+    ids=["Windows", "one stray byte", "a street that is cut inside a letter", "a terminator after an accent"],
 )
 def test_names_keep_their_letters(body, name):
     (content,), checks = read(body)
