@@ -129,7 +129,9 @@ class Form:
             for name in self.fields
             if name in changed and _fingerprint_field(self.typed, name) != current.get(name)
         ]
-        if not (self._context.is_outdated if self._depends_on is None else _ALL_DEPENDENCIES in changed or replaced):
+        has_named_change = _ALL_DEPENDENCIES in changed or bool(replaced)
+        is_outdated = self._context.is_outdated if self._depends_on is None else has_named_change
+        if not is_outdated:
             return
         self.errors = {WHOLE_FORM: OUTDATED}
         self.changes = [words for words in self._depends_on or () if record_key(words) in changed]

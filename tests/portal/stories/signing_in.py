@@ -53,13 +53,16 @@ async def test_4_a_user_resets_and_changes_the_password_and_accepts_new_terms(si
     await check(page)
 
     link, plain = await site.link(doctor.email, "Reset your password"), await site.browser(java_script_enabled=False)
+    await page.goto(link)
+    await check(page)
     await plain.goto(link)
     await set_password(plain, NEW, **{"Link from the email": link})
     await shows(plain, "Your password has been changed")
-    await page.goto(link)
-    await check(page)
     await set_password(page, NEWER)
     await shows(page, "This link is no longer valid")
+    await page.goto(link)
+    await shows(page, "This link is no longer valid")
+    await check(page)
 
     await page.goto("/account/password")
     await sign_in(page, doctor, NEW)
