@@ -27,7 +27,7 @@ class CopyModules(BuildHookInterface[Any]):
         if (_CLIENT / "PKG-INFO").exists():  # This is an sdist, which already has them.
             return
         self._copies = TemporaryDirectory()
-        for file in _collect_files():
+        for file in sorted(_collect_files()):
             name = (
                 file.relative_to(_CLIENT) if file.is_relative_to(_CLIENT) else "pmp_client" / file.relative_to(_SERVER)
             )

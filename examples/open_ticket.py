@@ -1,25 +1,18 @@
-"""Open a help desk ticket with this project's Python client, and print the reply."""
+"""Open a help desk ticket with the Python client, and print the reply."""
 
-import asyncio
 import os
 
-from messages.ticket import TicketOpened
-from workers.client import Publisher
+from pmp_client import SyncPublisher
+from pmp_client.messages.ticket import TicketOpened
 
-
-async def main() -> None:
-    """Publish the ticket and wait for the reply."""
-    async with Publisher(os.environ["PMP_AMQP_URL"], app_id="portal") as publisher:
-        ticket = TicketOpened(
-            ticket_id="P-4712",
-            category="high",
-            requester_name="Bo Example",
-            requester_email="bo@example.org",
-            subject="Cannot sign in",
-            description="The page stays empty.",
-        )
-        reply = await publisher.ask(ticket)
-    print(reply.status, reply.result)
-
-
-asyncio.run(main())
+ticket = TicketOpened(
+    ticket_id="P-4712",
+    category="high",
+    requester_name="Bo Example",
+    requester_email="bo@example.org",
+    subject="Cannot sign in",
+    description="The page stays empty.",
+)
+with SyncPublisher(os.environ["PMP_AMQP_URL"], app_id="portal") as pmp:
+    reply = pmp.ask(ticket)
+print(reply.status, reply.result)

@@ -1,18 +1,29 @@
 """Use ``Publisher`` from code without asyncio, such as a Django view."""
 
 import asyncio
+import atexit
 import os
 import selectors
 from collections.abc import Awaitable, Callable, Generator
 from functools import partial, wraps
 from threading import Thread
 from typing import Concatenate, Self
+from weakref import WeakSet
 
 from messages.message import Message
 from workers.client import Event, Publisher, SealingKey
 
 _loops: dict[int, asyncio.AbstractEventLoop] = {}
 """The event loop of each process, by process ID. A forked process inherits its parent's loop, but not the thread that runs it."""
+_instances: WeakSet[SyncPublisher] = WeakSet()
+
+
+@atexit.register
+def _close_all() -> None:
+    """Close the connections while the loop's thread still runs. A web application has no other place to do that."""
+    if os.getpid() in _loops:
+        for publisher in list(_instances):
+            publisher.close()
 
 
 def _get_loop() -> asyncio.AbstractEventLoop:
@@ -55,6 +66,7 @@ class SyncPublisher:
         self._publishers = {os.getpid(): self._create_publisher()}
         """The publisher of each process. A forked process keeps its parent's, because discarding it would close it."""
         self.user = self._get_publisher().user
+        _instances.add(self)
 
     def __enter__(self) -> Self:
         self.connect()

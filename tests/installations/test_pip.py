@@ -32,12 +32,12 @@ def find_bounds(requirement):
 
 
 def install(folder):
-    """Create a virtual environment with the project and its extras. Return the folder of its programs."""
+    """Create a virtual environment with the project, its extras and the client. Return the folder of its programs."""
     run = Terminal([], ROOT, None)
     run(os.environ.get("INSTALL_PYTHON", sys.executable), "-m", "venv", "--without-pip", folder / "venv")
     run(sys.executable, "-m", "hatchling", "build", "-t", "wheel", "-d", folder)
     (wheel,) = folder.glob("*.whl")
-    packages = [f"pmp[{','.join(EXTRAS)}] @ {os.environ.get('INSTALL_URL', wheel.as_uri())}"]
+    packages = [f"pmp[{','.join(EXTRAS)}] @ {os.environ.get('INSTALL_URL', wheel.as_uri())}", ROOT / "client"]
     if os.environ.get("INSTALL_VERSIONS") == "oldest":
         packages += [f"{requirement.name}=={find_bounds(requirement)['>=']}" for requirement in REQUIREMENTS]
     run(sys.executable, "-m", "pip", "--python", folder / "venv/bin/python", "install", "--no-compile", *packages)

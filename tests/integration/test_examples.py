@@ -1,4 +1,4 @@
-"""The clients in ``examples/`` work as they are written, in each language."""
+"""The clients in ``examples/`` work as they are written, in each language. test_quickstart.py runs those of pmp_client."""
 
 import asyncio
 import sys
@@ -22,7 +22,6 @@ HISTORY = (  # This site has no drug table.
     f"{LAST_YEAR}-06-11  00093005801"
 )
 EXAMPLES = [
-    ([sys.executable, "examples/open_ticket.py"], "accepted {'number': 'T20"),
     ([sys.executable, "examples/open_ticket_with_pika.py"], "accepted {'number': 'T20"),
     (["python3", "examples/send_file.py", FILE], "accepted"),
     (["node", "examples/register.mjs"], "accepted"),

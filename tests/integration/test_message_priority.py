@@ -1,10 +1,7 @@
 """Our messages have the priority that RabbitMQ 4.3 gives to those without one, so that neither overtakes the other."""
 
 import asyncio
-import runpy
 from datetime import UTC, datetime
-from pathlib import Path
-from unittest.mock import AsyncMock
 
 import aio_pika
 
@@ -20,7 +17,6 @@ from workers.relay.private_replies import PrivateAnswers
 from workers.relay.publish import OutboxPublisher
 
 NOW = datetime(2026, 11, 24, 15, tzinfo=UTC)
-EXAMPLE = Path(__file__).parents[2] / "examples/register_and_approve.py"
 QUEUE = "portal.everything"
 
 
@@ -59,11 +55,3 @@ async def test_messages_replies_events_and_test_messages_have_priority_4(amqp_ur
             received = [await anext(messages) for _ in range(5)]
     types = ["doctor.canary", "pmp.answer", "pmp.answer", "ticket.closed", "ticket.opened"]
     assert sorted((message.type, message.priority) for message in received) == [(name, 4) for name in types]
-
-
-async def test_the_registration_example_publishes_with_priority_4():
-    exchange = AsyncMock()
-    client = runpy.run_path(str(EXAMPLE))["Client"]({"RABBITMQ_USER": "portal"}, exchange)
-    client.receive_reply = AsyncMock(return_value={"status": "accepted"})
-    await client.send("ticket.opened", {})
-    assert exchange.publish.call_args.args[0].priority == 4

@@ -1,6 +1,5 @@
-"""On a new `make up` site, the quickstart, the registration example and the sample messages work as they are written."""
+"""On a new `make up` site, the quickstart, the Python client's page and the sample messages work as they are written."""
 
-import ast
 import base64
 import json
 import os
@@ -27,7 +26,6 @@ from tests.integration.local_site import END_SECONDS, environment, running
 from workers.client import Publisher
 from workers.factory import now
 
-EXAMPLE = ROOT / "examples/register_and_approve.py"
 REGISTRATION_PAGE = ROOT / "docs/publishing/registration.md"
 STORY = (
     "registration.submitted",
@@ -59,8 +57,9 @@ class LocalSite:
 @pytest.fixture(scope="module")
 def local_site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[LocalSite]:
     folder = tmp_path_factory.mktemp("quickstart")
-    for name, target in {".venv": sys.prefix, "messages": ROOT / "messages", "examples": ROOT / "examples"}.items():
-        (folder / name).symlink_to(target)
+    (folder / ".venv").symlink_to(sys.prefix)
+    for name in ("client", "examples", "messages"):
+        (folder / name).symlink_to(ROOT / name)
     time_zone = find_zone_at_noon()  # The pages' dates would be off after midnight.
     no_docker = f"unix://{folder}/none"  # Docker would leave a volume.
     with running(folder, DOCKER_HOST=no_docker, PMP_PROGRAMME__TIME_ZONE=time_zone) as (process, variables):
@@ -114,9 +113,9 @@ def test_the_readme_shows_a_real_reply_and_email(local_site: LocalSite, tmp_path
 
 
 @pytest.mark.server
-def test_the_registration_example_runs_twice(local_site: LocalSite) -> None:
-    run_page(REGISTRATION_PAGE, local_site)
-    run_page(REGISTRATION_PAGE, local_site)
+def test_the_python_clients_page_runs_twice(local_site: LocalSite) -> None:
+    run_page(ROOT / "docs/publishing/python.md", local_site)
+    run_page(ROOT / "docs/publishing/python.md", local_site)
 
 
 @pytest.mark.server
@@ -179,14 +178,3 @@ def test_the_registration_page_shows_the_samples() -> None:
     samples = [read_sample(message_type) for message_type in STORY]
     abbreviated = [sample | dict.fromkeys(sample.keys() & {"password", "token"}, "SEALED") for sample in samples]
     assert [json.loads(block) for block in find_blocks(REGISTRATION_PAGE, "json")] == abbreviated
-
-
-def test_the_registration_example_needs_only_libraries_that_make_up_installs() -> None:
-    modules = set()
-    for node in ast.walk(ast.parse(EXAMPLE.read_text("utf-8"))):
-        if isinstance(node, ast.Import):
-            modules.update(alias.name for alias in node.names)
-        elif isinstance(node, ast.ImportFrom):
-            modules.add(node.module)
-    packages = {module.partition(".")[0] for module in modules}
-    assert packages - sys.stdlib_module_names == {"aio_pika", "nacl"}

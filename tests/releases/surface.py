@@ -44,7 +44,7 @@ from workers.settings.descriptions import format_value
 
 ROOT = Path(__file__).parents[2]
 CLIENT = (
-    "workers.client", "workers.history_client", "messages.answer_sealing",
+    "client.pmp_client", "workers.client", "workers.history_client", "messages.answer_sealing",
     "messages.answer", "messages.codec", "messages.errors", "messages.history_report",
 )  # fmt: skip
 """The modules that a portal in Python imports, besides those of the kinds."""
@@ -165,7 +165,9 @@ def _python(owner, one):
         yield from _parameters(owner, one)
     elif inspect.isclass(one):
         ours = [
-            base for base in one.__mro__ if base.__module__.startswith(("frontends", "workers", "handlers", "messages"))
+            base
+            for base in one.__mro__
+            if base.__module__.startswith(("client", "frontends", "workers", "handlers", "messages"))
         ]
         is_model = issubclass(one, BaseModel)  # its fields are in schemas.json
         if not is_model and any("__init__" in vars(base) for base in ours):
