@@ -221,13 +221,17 @@ class HistoryRequestDecided(Message):
     ``period`` overrides the date range of the report. For a report on a prescriber or pharmacy, it can only shorten the range.
     To deny a request that was already approved, also set ``takes_back`` to true. The investigator can then neither retrieve
     nor reopen the report.
+
+    If the listed request has ``persons``, an approval needs the ``patient_id`` of one of them. While the patient's records may
+    be two people's, an approval is rejected with ``not_ready``.
     """
 
     about = "request_id"
     rights = allow(administrator="administrator", never_own="request")
     refusals = codes(
-        "not_an_administrator", "nothing_to_decide", "own_request", "period_not_possible", "treatment_program"
-    )
+        "not_an_administrator", "not_listed", "not_ready", "nothing_to_decide", "one_person_only", "own_request",
+        "period_not_possible", "treatment_program",
+    )  # fmt: skip
 
     request_id: Reference
     administrator: Email
@@ -235,6 +239,7 @@ class HistoryRequestDecided(Message):
     reason: OrBlank[Prose] = None
     period: Period | None = None
     takes_back: bool = False
+    patient_id: _PatientId | None = None
 
     @model_validator(mode="after")
     def _require_a_denial(self) -> HistoryRequestDecided:

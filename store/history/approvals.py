@@ -1,7 +1,7 @@
 """Store what an administrator has approved for an investigator, and which pages of it were collected (rule 97)."""
 
 import json
-from collections.abc import Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 
@@ -25,11 +25,30 @@ class CollectedPage(NamedTuple):
 
 
 class Approval(NamedTuple):
-    """The approval of a request about a prescriber or pharmacy. Any other request has an empty one."""
+    """What an administrator has approved. It is empty for a request without an approval."""
 
     subject: Mapping[str, Any]
     """The subject, with the numbers that it had at the approval."""
     pages: Sequence[CollectedPage]
+
+
+class ApprovedPerson(NamedTuple):
+    """The patient whom an administrator approved, with an ID for each home in the patient's records at that time."""
+
+    patient_id: str
+    home_ids: frozenset[str]
+
+
+async def set_person(tx: Transaction, request_id: str, patient_id: str, home_ids: Collection[str]) -> None:
+    """Store the patient whom an approval covers."""
+    subject = {"patient_id": patient_id, "home_ids": sorted(home_ids)}
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(subject))
+
+
+async def load_person(tx: Transaction, request_id: str) -> ApprovedPerson | None:
+    """Return the patient whom an approval covers, if it names one."""
+    subject = (await load(tx, request_id)).subject
+    return ApprovedPerson(subject["patient_id"], frozenset(subject["home_ids"])) if subject else None
 
 
 async def load(tx: Transaction, request_id: str) -> Approval:

@@ -76,6 +76,7 @@ class Request:
     """When an administrator took the approval back. The state is then ``denied``."""
     decided_at: datetime | None = None
     """When an administrator approved or denied the request."""
+    decided_by: str | None = None
 
     @property
     def question(self) -> tuple[str, ...]:

@@ -10,7 +10,7 @@ from store.contract import Row, Transaction, format_db_timestamp, parse_timestam
 from store.fields import collect_parameters
 from store.paging import PageKey, SortColumn, paged
 
-ViewKind = Literal["report", "candidate", "query", "similar", "match", "match_search", "alert", "request"]
+ViewKind = Literal["report", "candidate", "query", "similar", "match", "match_search", "alert", "request", "approval"]
 """Where the patient was seen.
 
 * ``report``: in a report with fills.
@@ -18,6 +18,7 @@ ViewKind = Literal["report", "candidate", "query", "similar", "match", "match_se
 * ``query``: in a user's own list, or through another system.
 * ``match``, ``match_search``: in a possible patient match, or by searching the matches for a name.
 * ``alert``, ``request``: in a patient alert, or in another user's request.
+* ``approval``: in an investigator's request that the viewer approved.
 """
 
 _PAGE = 500

@@ -15,6 +15,8 @@ class ListEntry(NamedTuple):
     """One of a person's addresses on the list of one agency."""
 
     agency_key: str
+    listed_on: str
+    """The date of the last list that had the address."""
     dropped_on: str | None
     """None while the address is on the agency's current list."""
     is_reviewed: bool
@@ -50,6 +52,19 @@ class AgencyUser:
     is_active: bool
     entries: Sequence[ListEntry]
     """The person's entries on all agencies' lists, current or not."""
+
+
+def drop_outdated_entries(entries: Sequence[ListEntry], own_key: str) -> list[ListEntry]:
+    """Leave out other agencies' lists that are older than the last one on which the person's own agency had the person.
+
+    Such a list shows where the person came from, and not where the person went.
+    """
+    own_listed_on = max((entry.listed_on for entry in entries if entry.agency_key == own_key), default="")
+    return [
+        entry
+        for entry in entries
+        if entry.agency_key == own_key or entry.dropped_on or entry.listed_on >= own_listed_on
+    ]
 
 
 def find_unreviewed_drop(user: AgencyUser, lists: Mapping[str, CurrentList]) -> Drop | None:

@@ -23,7 +23,7 @@ from handlers.history.contents.report import list_fills
 from handlers.history.contents.supplies import FILLS_MAX, build_fills_from_rows
 from handlers.history.contents.visibility import refuse_treatment_programs, select_visible_fills
 from handlers.history.disclosure.answers import store_repeated_reply, store_reply
-from handlers.history.disclosure.included_patients import find_unmerged_ids
+from handlers.history.disclosure.included_patients import collect_home_ids
 from handlers.history.disclosure.permission import Asker
 from handlers.history.disclosure.release import build_report_request, record_release, release_activity_report
 from handlers.outcomes import Done, Refuse
@@ -142,7 +142,7 @@ async def _send_next_page(
     report = await _build_page_report(context, asker, request, subject, page)
     collected = CollectedPage(report.report_id, context.seq, ends_at=get_position(page.rows[-1]) if page.rows else ())
     await approvals.set_pages(context.tx, request.request_id, [*earlier_pages, collected])
-    patient_ids = sorted(await find_unmerged_ids(context.tx, page.rows))
+    patient_ids = sorted(collect_home_ids(page.rows))
     return await release_activity_report(context, asker, request, report, patient_ids, _write_advice(page, subject))
 
 

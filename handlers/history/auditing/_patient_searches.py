@@ -114,6 +114,8 @@ def _rank_entry(patient: _AuditedPatient, search: Search) -> _Rank:
 
 def _identify_entry(search: Search) -> Hashable:
     """Return what the entries of one message share. An entry without a sequence number is known by its time and user."""
+    if search.view == "request":  # Deciding a request takes several pages, each of which shows the patient.
+        return search.view, search.requester_id, search.case_number, search.asked_at.date(), search.asked_at.hour
     return search.place if search.seq else (search.asked_at, search.requester_id, search.view, search.reason)
 
 

@@ -30,5 +30,6 @@ USER_AUDIT_OMISSIONS: Final = (
 PATIENT_AUDIT_OMISSIONS: Final = (
     "Denied searches are logged without patient information, so they appear only in a user search audit.",
     "A search that used a different name or date of birth and found no match cannot be linked to this patient.",
+    "An administrator’s repeated views of one user’s request in the same hour are listed once.",
     *_ALWAYS,
 )

@@ -1,22 +1,20 @@
 """Keep an investigator's report to the patient as they were when the request was approved (rule 97).
 
-The search runs only when the investigator collects the report. For example, a request for Ann Lee is approved on Monday, and
+The search runs again when the investigator collects the report. For example, a request for Ann Lee is approved on Monday, and
 Ann Park is merged with her on Tuesday. On Wednesday, the report still has only the records that were Ann Lee's on Monday.
 
 Nothing records which namesake had which fills on Monday. So if an administrator joins two Ann Lees on Tuesday, the approval ends.
 """
 
-import json
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
 from functools import partial
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from handlers.patients.comparison_levels import middle_names_conflict
 from handlers.patients.keys import extract_keys
 from handlers.patients.matching import Names, PatientQuery, is_exact_match
 from handlers.patients.model import ValueFrequencies
-from handlers.patients.names import repair_encoding
 from handlers.patients.namesake_groups import group_by_person
 from handlers.patients.namesakes import ParsedRecord, collect_name_variants, middle_words
 from handlers.patients.normalization import read_identity
@@ -24,15 +22,14 @@ from handlers.patients.persons import load_patients_with_unprojected, select_pat
 from handlers.patients.unprojected_records import UnprojectedRecords
 from handlers.patients.value_frequencies import load_value_frequencies
 from messages.history import Animal, Criteria
-from messages.history_report import ListedPerson
 from store.contract import Row, Transaction
+from store.history import approvals
 from store.history.requests import Request
 from store.patients import patients, proposals
 from store.patients.patients import KEY_DIGITS
 
 _SURVIVING_PATIENT = ""
 """This stands for the patient into whom the others were merged."""
-_CITY: Final = "PAT14"
 
 
 class _RequestedPerson(NamedTuple):
@@ -40,9 +37,9 @@ class _RequestedPerson(NamedTuple):
 
     query: PatientQuery
     middle: Sequence[str]
-    """The words of the middle name, if the request or the list had one."""
-    listed: ListedPerson | None
-    """The person as the list showed them, if the investigator chose from one."""
+    """The words of the middle name, if the request had one."""
+    home_ids: Collection[str]
+    """The IDs by which the approval knows the person's records. Not every approval has them."""
     animal: Animal | None
     """The requested animal, whose owner the query then describes."""
 
@@ -134,7 +131,7 @@ async def _load_covered_records(
     tx: Transaction, request: Request, patient_id: str, ids_at_approval: Mapping[str, str]
 ) -> Sequence[ParsedRecord]:
     """Return a patient's records of all periods, without those that were merged with the requested person since the approval."""
-    person = _read_requested_person(request, patient_id)
+    person = await _load_requested_person(tx, request)
     records = await _load_current_records(tx, patient_id, born_on=person.query.born_on)
     if not ids_at_approval:
         return records
@@ -173,6 +170,8 @@ async def _load_current_records(tx: Transaction, patient_id: str, *, born_on: st
 
 def _find_requested_record(records: Sequence[ParsedRecord], person: _RequestedPerson) -> ParsedRecord | None:
     """Return the record that fits the request best. Several of the merged patients may have the requested name."""
+    if approved := [record for record in records if record.id_by_home in person.home_ids]:
+        return approved[0]
     exact_matches = [record for record in records if is_exact_match(person.query, read_identity(record.row))]
     matches = exact_matches or [record for record in records if _is_owners_animal(person, record)]
     return max(matches, key=partial(_rank_record, person), default=None)
@@ -193,26 +192,16 @@ def _rank_record(person: _RequestedPerson, record: ParsedRecord) -> tuple[bool, 
     has_requested_zip = record.zip == person.query.zip
     has_other_middle_name = middle_names_conflict(person.middle, record.traits.middle)
     has_requested_middle_name = bool(person.middle and record.traits.middle) and not has_other_middle_name
-    has_listed_sex = person.listed is not None and person.listed.gender == sex
-    has_listed_city = person.listed is not None and person.listed.town == repair_encoding(record.original(_CITY))
     has_known_sex = sex in ("F", "M")
-    return (
-        has_requested_zip,
-        not has_other_middle_name,
-        has_listed_sex,
-        has_listed_city,
-        has_requested_middle_name,
-        has_known_sex,
-    )
+    return has_requested_zip, not has_other_middle_name, has_requested_middle_name, has_known_sex
 
 
-def _read_requested_person(request: Request, patient_id: str) -> _RequestedPerson:
-    """Return the person whom the investigator chose from a list, or else the one who was searched for."""
+async def _load_requested_person(tx: Transaction, request: Request) -> _RequestedPerson:
     criteria = Criteria.model_validate_json(request.criteria)
-    listed_json = dict(json.loads(request.persons)).get(patient_id)
-    listed = ListedPerson.model_validate_json(listed_json) if listed_json else None
-    person = listed or criteria
-    names = Names.written(person.last_name, person.first_name)
-    query = PatientQuery(names, person.date_of_birth.isoformat(), person.gender or "", (criteria.zip or "")[:5])
+    names = Names.written(criteria.last_name, criteria.first_name)
+    query = PatientQuery(names, criteria.date_of_birth.isoformat(), criteria.gender or "", (criteria.zip or "")[:5])
     animal = Animal.model_validate_json(request.animal) if request.animal else None
-    return _RequestedPerson(query, middle_words(person.middle_name or ""), listed, animal)
+    approved = await approvals.load_person(tx, request.request_id)
+    return _RequestedPerson(
+        query, middle_words(criteria.middle_name or ""), approved.home_ids if approved else (), animal
+    )

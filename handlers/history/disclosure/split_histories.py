@@ -1,20 +1,19 @@
-"""Warn an administrator that a report would lack a patient's fills, or may have a namesake's (rules 85, 97, 104).
+"""Warn an administrator that a report would lack some of a patient's fills (rules 85, 97, 104).
 
 A clinician's report lists the other records. An investigator or a patient must learn nothing about other people, so the
 administrator who approves the request, or makes the copy, is told instead, and can decide the match first.
 """
 
-from collections import defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from handlers.context import AnyContext
-from handlers.history.disclosure.requested_patient import find_approved_and_similar
+from handlers.history.disclosure.approved_person import ApprovalChoice
+from handlers.history.disclosure.mixed_records import find_blocking_mix_ups
 from handlers.patients.candidates import LISTED_MAX
-from handlers.patients.matches import Match
 from handlers.patients.persons import LoadedPatient
 from handlers.patients.search import Search
-from messages.history import Animal, Criteria
+from messages.history import Criteria
 from store.dispensing import number_holders
 from store.history.requests import Request
 from store.patients import proposals
@@ -34,9 +33,8 @@ _ONLY_SIMILAR_WARNING: Final = (
     "approval does not cover them. Have the investigator check the name, date of birth and other details, but do not tell the "
     "investigator about the other records."
 )
-_ADDRESSES_WARNING: Final = (
-    "The report has fills from the ZIP codes {}, and nothing but the name and date of birth links them. Before it is released, "
-    "compare the addresses under patient matching, and separate the records if they are two people's."
+_MIX_UP_WARNING: Final = (
+    "The records may be two people's. Before you approve the request, decide whether to separate them."
 )
 
 
@@ -53,31 +51,22 @@ class _Pair(NamedTuple):
     other: LoadedPatient
 
 
-async def check_approval(context: AnyContext, request: Request) -> SplitWarning:
-    """Return the warning about an investigator's pending request, for whichever patient the investigator could get."""
-    criteria = Criteria.model_validate_json(request.criteria)
-    animal = Animal.model_validate_json(request.animal) if request.animal else None
-    visible = Search(context.tx)
-    offered, similar = await find_approved_and_similar(visible, criteria, animal)
-    if similar and not offered:
+async def check_approval(
+    context: AnyContext, request: Request, visible: Search, choice: ApprovalChoice
+) -> SplitWarning:
+    """Return the warning about an investigator's pending request, for whichever patient the administrator may approve."""
+    if choice.has_similar and not choice.candidates:
         return SplitWarning(_ONLY_SIMILAR_WARNING)
-    obtainable = _select_obtainable(offered)
-    # That search has dropped the hidden records. They may be what links two spellings, so a new search reads them again.
+    matches = [choice.only] if choice.only else choice.candidates
+    if mix_ups := await find_blocking_mix_ups(context, [visible.known[match.patient_id] for match in matches]):
+        return SplitWarning(_MIX_UP_WARNING, mix_ups)
+    # The visible search has dropped the hidden records. They may be what links two spellings, so a new one reads them again.
     search = Search(context.tx)
+    born_on = Criteria.model_validate_json(request.criteria).date_of_birth.isoformat()
     pairs = []
-    for match in obtainable:
-        birth_dates = {criteria.date_of_birth.isoformat(), match.identity.born_on}
-        pairs += await _find_pairs(search, match.patient_id, birth_dates)
-    return _combine(
-        await _check_addresses(context, [visible.known[match.patient_id] for match in obtainable]),
-        await _propose_and_warn(context, await _drop_hidden_pairs(context, pairs), _APPROVAL_WARNING),
-    )
-
-
-def _select_obtainable(offered: Sequence[Match]) -> Sequence[Match]:
-    """Return the patients whose report the investigator could get: the only exact match, or else anyone on the list."""
-    exact = [match for match in offered if match.is_exact]
-    return exact if len(exact) == 1 else offered[:LISTED_MAX]
+    for match in matches:
+        pairs += await _find_pairs(search, match.patient_id, {born_on, match.identity.born_on})
+    return await _propose_and_warn(context, await _drop_hidden_pairs(context, pairs), _APPROVAL_WARNING)
 
 
 async def _drop_hidden_pairs(context: AnyContext, pairs: Sequence[_Pair]) -> list[_Pair]:
@@ -95,43 +84,7 @@ async def check_copy(
     """Return the warning about a patient's copy that combines these patients."""
     pairs = [pair for patient_id in patient_ids for pair in await _find_pairs(search, patient_id, birth_dates)]
     left_out = [pair for pair in pairs if {pair.other.patient_id, pair.other.decided_id}.isdisjoint(patient_ids)]
-    included = [patient for patient in search.known.values() if patient.patient_id in patient_ids]
-    return _combine(
-        await _check_addresses(context, included), await _propose_and_warn(context, left_out, _COPY_WARNING)
-    )
-
-
-def _combine(*warnings: SplitWarning) -> SplitWarning:
-    texts = [warning.text for warning in warnings if warning.text]
-    numbers = sorted({number for warning in warnings for number in warning.matches or ()})
-    return SplitWarning(" ".join(texts), tuple(numbers)) if texts else SplitWarning()
-
-
-async def _check_addresses(context: AnyContext, patients: Iterable[LoadedPatient]) -> SplitWarning:
-    """Warn of addresses that may be a namesake's, until an administrator has closed their possible mix-up."""
-    warnings = []
-    for patient in patients:
-        if zip_codes := _list_unlinked_zip_codes(patient):
-            evidence = [f"addresses in a report for release: {len(zip_codes)} ZIP codes"]
-            await proposals.propose_match(context.tx, patient.decided_id, "", evidence, now=context.now)
-            mix_ups = await proposals.load_by_patients(context.tx, patient.decided_id, "")
-            if numbers := tuple(mix_up.no for mix_up in mix_ups if mix_up.state == "open"):
-                warnings.append(SplitWarning(_ADDRESSES_WARNING.format(", ".join(zip_codes)), numbers))
-    return _combine(*warnings)
-
-
-def _list_unlinked_zip_codes(patient: LoadedPatient) -> list[str]:
-    """Return a person's ZIP codes if one shares no phone or identity number with another. A merge links its keys."""
-    details_by_key: dict[str, dict[str, set[object]]] = defaultdict(lambda: defaultdict(set))
-    for variant in patient.forms:
-        if variant.zip and not patient.is_animal:
-            details_by_key[variant.key][variant.zip].update(filter(None, (variant.phone, *variant.numbers)))
-    for details_by_zip in details_by_key.values():
-        for zip_code, details in details_by_zip.items():
-            others = [other for other_zip, other in details_by_zip.items() if other_zip != zip_code]
-            if others and all(map(details.isdisjoint, others)):
-                return sorted(details_by_zip)
-    return []
+    return await _propose_and_warn(context, left_out, _COPY_WARNING)
 
 
 async def _find_pairs(search: Search, patient_id: str, birth_dates: Iterable[str]) -> list[_Pair]:

@@ -12,12 +12,16 @@ from typing import Any, Final
 from handlers.context import HandlerContext
 from handlers.outcomes import Refuse
 from handlers.patients.matches import Match
+from handlers.patients.names import repair_encoding
+from handlers.patients.search import Search
 from messages.history import HistoryPersonChosen
 from messages.history_report import ListedPerson
 from store.history.requests import Request
 
 AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers whose report also lists other persons who may be the same patient."""
+
+_STREET: Final = "PAT12"
 
 Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
@@ -39,6 +43,17 @@ def number_matches(matches: Iterable[Match], earlier: Candidates) -> Candidates:
     return {match.patient_id: match.shown(numbers.setdefault(match.patient_id, len(numbers) + 1)) for match in matches}
 
 
+def add_addresses(candidates: Candidates, search: Search) -> Candidates:
+    """Return the candidates with what an administrator needs to pick the one whose records are released."""
+    described = {}
+    for patient_id, person in candidates.items():
+        newest_first = reversed(search.known[patient_id].entries)
+        homes = (f"{repair_encoding(entry.original(_STREET))} {entry.zip}".strip().upper() for entry in newest_first)
+        addresses = tuple(filter(None, dict.fromkeys(homes)))
+        described[patient_id] = person.model_copy(update={"patient_id": patient_id, "addresses": addresses})
+    return described
+
+
 def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[ListedPerson, ...]:
     """Return the persons whom ``history.person_chosen`` accepts now (rules 83–85)."""
     if not _is_list_open(context, request):
@@ -50,7 +65,7 @@ def persons_to_choose(context: HandlerContext[Any], request: Request) -> tuple[L
 def _is_list_open(context: HandlerContext[Any], request: Request) -> bool:
     """Return whether the user may still choose from the request's candidates."""
     may_add_to_report = request.state == "complete" and request.audience in AUDIENCES_WITH_SIMILAR
-    is_open = request.state == "choose" or may_add_to_report
+    is_open = (request.state == "choose" and request.audience != "investigator") or may_add_to_report
     age = context.now - (request.answered_at or request.asked_at)
     return is_open and age <= timedelta(minutes=context.policy.history_choice_minutes)
 

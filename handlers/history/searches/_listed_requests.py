@@ -96,6 +96,7 @@ async def _describe_request(
         take_back_reason=request.take_back_reason or None,
         taken_back_at=request.taken_back_at,
         decided_at=request.decided_at,
+        decided_by=None if context.message.requester == request.requester_id else request.decided_by,
         collect_until=None if request.state == "denied" else request.collect_until,
         animal=Animal.model_validate_json(request.animal) if request.animal else None,
         is_copy=True if request.audience == "patient" else None,  # This marks a patient's own copy of their report.

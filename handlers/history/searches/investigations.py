@@ -5,11 +5,14 @@ from datetime import date, timedelta
 from handlers.context import HandlerContext
 from handlers.history.activity_reports.approved_activity import approve_subject, collect_page
 from handlers.history.disclosure.answers import sealed_answer, validate_reply_key
+from handlers.history.disclosure.approved_person import approve_person, find_approved_person
 from handlers.history.disclosure.permission import Asker
+from handlers.history.disclosure.requested_patient import SearchResult
 from handlers.history.disclosure.stored_requests import require_own_request
-from handlers.history.searches._search_replies import search_and_reply
+from handlers.history.searches._search_replies import reply_to_search
 from handlers.history.searches.reminders import explain_lost_purpose
 from handlers.outcomes import DONE, Done, Refuse
+from handlers.patients.search import Search
 from handlers.program.dates import format_local_datetime
 from handlers.registry import ReplyPolicy, handles
 from handlers.rights.patients import load_report_reader
@@ -59,8 +62,11 @@ async def _decide(context: HandlerContext[HistoryRequestDecided], request: Reque
         raise Refuse("nothing_to_decide", f"{reason} The request can only be denied.", field="decision")
     # The administrator may approve a period other than the requested one.
     period = message.period or Period(from_on=request.from_on, to_on=request.to_on)
-    if _is_for_activity_report(request) and message.decision == "approve":
-        await approve_subject(context, request, period)
+    if message.decision == "approve":
+        if _is_for_activity_report(request):
+            await approve_subject(context, request, period)
+        else:
+            await approve_person(context, request)
     await requests.decide(
         context.tx,
         request.request_id,
@@ -87,7 +93,7 @@ async def _take_back(context: HandlerContext[HistoryRequestDecided], request: Re
 # directly instead of through the outbox.
 @handles(HistoryReportCollected, reply=ReplyPolicy.private(sealed_answer))
 async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
-    """Search for the person, prescriber or pharmacy only now, and return the report of the approved period."""
+    """Return the report on the approved person, prescriber or pharmacy, for the approved period."""
     message = context.message
     validate_reply_key(message.answer_key)  # Refuses a key to which the reply cannot be encrypted.
     request = await require_own_request(context)  # Refuses a request that another user made.
@@ -101,7 +107,9 @@ async def collected(context: HandlerContext[HistoryReportCollected]) -> Done:
         return await collect_page(context, asker, request)
     if message.page not in (None, 1):
         raise Refuse("report_unknown", "A patient report has only one page.", field="page")
-    return await search_and_reply(context, asker, request)
+    search = Search(context.tx)
+    matches = await find_approved_person(context, search, request)
+    return await reply_to_search(context, asker, request, SearchResult(search, matches, certain=matches))
 
 
 def _is_for_activity_report(request: Request) -> bool:

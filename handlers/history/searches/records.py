@@ -18,11 +18,12 @@ from handlers.history.disclosure.answers import (
     stored_answers,
     validate_reply_key,
 )
+from handlers.history.disclosure.approved_person import find_approval_choice
 from handlers.history.disclosure.release import record_release
 from handlers.history.disclosure.split_histories import check_approval
 from handlers.history.disclosure.stored_requests import record_foreign_request
 from handlers.history.searches._advice import extract_warning
-from handlers.history.searches._candidates import persons_to_choose
+from handlers.history.searches._candidates import add_addresses, number_matches, persons_to_choose
 from handlers.history.searches._listed_requests import (
     awaits_approval,
     is_own_request,
@@ -30,6 +31,8 @@ from handlers.history.searches._listed_requests import (
     show_requests,
 )
 from handlers.outcomes import Done, Refuse
+from handlers.patients.search import Search
+from handlers.patients.views import record_message_view
 from handlers.program.roles import Role
 from handlers.registry import ReplyPolicy, handles
 from handlers.reviews.treatments import DAY
@@ -147,9 +150,21 @@ async def _add_approval_details(context: _ListContext, request: Request, descrip
         }
         return description.model_copy(update=details)
     if awaits_approval(request) and description.patient:
-        warning = await check_approval(context, request)
-        return description.model_copy(update={"subject_warning": warning.text, "possible_matches": warning.matches})
+        return await _add_patient_details(context, request, description)
     return description
+
+
+async def _add_patient_details(context: _ListContext, request: Request, description: ListedRequest) -> ListedRequest:
+    """Return the description with a warning about the patient's records, and the patients to choose from, if any."""
+    search = Search(context.tx)
+    choice = await find_approval_choice(search, request)
+    warning = await check_approval(context, request, search, choice)
+    listed = add_addresses(number_matches(choice.candidates, earlier={}), search) if choice.needs_choice else {}
+    await record_message_view(
+        context, "request", listed, request_id=request.request_id, case_number=request.case_number
+    )
+    details = {"subject_warning": warning.text, "possible_matches": warning.matches, "persons": tuple(listed.values())}
+    return description.model_copy(update=details)
 
 
 async def _warn_of_suspension(tx: Transaction, request: Request, description: ListedRequest) -> ListedRequest:
@@ -186,7 +201,7 @@ async def _add_results(
     # A user who treats the patient needs these IDs to post an alert about them.
     patient_ids = request.patient_ids if request.audience == "treating" and description.patient else ()
     results = {
-        "persons": candidates,
+        "persons": description.persons or candidates,
         "other_names": tuple(map(OtherName.model_validate, other_names)) or None,
         "report_ids": tuple(dict.fromkeys(report_ids)),
         # The text of the last reply is repeated only if it says more than the outcome does.
@@ -195,6 +210,8 @@ async def _add_results(
         "patients": await name_report_patients(context.tx, request) if patient_ids else None,
         "is_for_animals": await _is_limited_to_animals(context, role, request) or None,
     }
+    if request.audience == "patient" and replies and (numbers := replies[-1].get("possible_matches")):
+        results["possible_matches"] = tuple(numbers)
     return description.model_copy(update=results)
 
 

@@ -146,10 +146,6 @@ async def person_chosen(context: HandlerContext[HistoryPersonChosen]) -> Done:
     actor, access_level = await load_report_reader(context, message.requester, request.on_behalf_of or None)
     candidates = read_candidates(request)
     chosen_ids = validate_choice(context, request, candidates)
-    if access_level == "investigator" and len(chosen_ids) > 1:  # The approval was for one patient (rule 97).
-        raise Refuse(
-            "one_person_only", "Select only one patient. An approval covers a single patient.", field="persons"
-        )
     patient_ids = [*request.patient_ids, *chosen_ids]
     if all(candidates[patient_id].animal_name is None for patient_id in chosen_ids):
         await _propose_merges(context, patient_ids)

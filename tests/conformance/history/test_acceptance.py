@@ -10,7 +10,6 @@ from handlers.outcomes import Done, Refuse
 from messages.delegate import DelegateUnlinked
 from messages.history import (
     HistoryActivityRequested,
-    HistoryPersonChosen,
     HistoryReportCollected,
     HistoryReportReopened,
     HistoryRequestDecided,
@@ -182,22 +181,6 @@ async def test_scenario_7(office: SearchOffice) -> None:
     assert fills_of(answer) == 6
     assert "mme" not in answer.model_dump_json(exclude_none=True)
     assert await office.count("reviews") == 0
-
-
-async def test_rule_97_two_choices_at_once_get_one_patient(office: SearchOffice) -> None:
-    """The approval was for one patient."""
-    await investigator(office)
-    for middle_name in ("PAUL", "EDWARD"):
-        await office.fills("Robert", "Example", "1980-01-31", patient={"middle_name": middle_name})
-    await office.defer("KIM", "Robert", "Example", "1980-01-31", request_id="P-KIM", case_number="C-1")
-    await office.send(HistoryRequestDecided(request_id="P-KIM", administrator="a@example.org", decision="approve"))
-    listed = await office.open(HistoryReportCollected, requester="KIM", request_id="P-KIM")
-    choices = [
-        HistoryPersonChosen(requester="KIM", request_id="P-KIM", persons=(one.no,), answer_key=a_key())
-        for one in listed.persons
-    ]
-    outcomes = await asyncio.gather(*map(office.send, choices))
-    assert sorted(type(one).__name__ for one in outcomes) == ["Done", "Refuse"]
 
 
 async def test_scenario_8(office: SearchOffice) -> None:

@@ -52,6 +52,15 @@ async def approve(office, request_id, **details):
     await decide(office, HistoryRequestDecided(request_id=request_id, decision="approve", **DECISION))
 
 
+async def close_mix_ups(office):
+    """Decide what an approval waits for: that the records at both addresses are one person's."""
+    await office.defer("KIM", *NORA, case_number="C-1", request_id="HELD")
+    await office.send(HistoryRequestDecided(request_id="HELD", decision="approve", **DECISION))
+    for mix_up in await office.store.read(lambda tx: proposals.load_page(tx, "open", before=2**31, limit=10)):
+        if mix_up.is_mix:
+            await decide(office, PatientMergeDeclined(proposal=mix_up.no, **DECISION))
+
+
 async def keep_as_one(office):
     """Close the possible mix-up that a user has reported, and return its number."""
     await office.ask("ADA", *NORA)
@@ -97,6 +106,7 @@ async def test_an_approval_ends_when_namesakes_are_joined(office, patients, deta
     assert not await office.store.read(lambda tx: is_report_retrievable(tx, "LATE", NOW.date()))
     (request,) = (await office.open(HistoryRequestsListed, requester="KIM", only="LATE")).requests
     assert request.take_back_reason in refusal.text
+    await close_mix_ups(office)
     await approve(office, "NEW", **details)
     assert await count_fills(office, "NEW") > 1
 
@@ -118,6 +128,7 @@ async def separate_and_rejoin(office):
 async def test_an_approval_outlasts_a_merge_if_its_records_were_joined_before(office, patients, join, fill_count):
     await prepare(office, *patients)
     await join(office)
+    await close_mix_ups(office)
     await approve(office, "R-1")
     await merge_another_name(office)
     assert await count_fills(office, "R-1") == fill_count

@@ -220,13 +220,15 @@ async def open_case(office):
     await office.send(ReviewCaseOpened(account_id="OFFICER", case_number="C-1"))
 
 
-async def approve_request(office, last_name, **fields):
+async def approve_request(office, last_name, patient_id=None, **fields):
     """Return the ID of an investigator's approved request."""
     await office.defer(
         "OFFICER", "Nora", last_name, BORN_ON, case_number="C-1", reason="A forged prescription.", **fields
     )
     (request, *_) = await office.store.read(lambda tx: requests.load_page(tx, "OFFICER", before=2**31, limit=1))
-    decision = HistoryRequestDecided(request_id=request.request_id, decision="approve", administrator="a@example.org")
+    decision = HistoryRequestDecided(
+        request_id=request.request_id, decision="approve", administrator="a@example.org", patient_id=patient_id
+    )
     assert isinstance(await office.send(decision), Done)
     return request.request_id
 
@@ -257,7 +259,7 @@ async def test_a_merge_does_not_widen_an_approved_request(office, is_automatic):
 @pytest.mark.parametrize("store_url", ["sqlite"], indirect=True)  # The rule has no SQL of its own.
 @pytest.mark.parametrize("is_chosen", [False, True])
 async def test_an_approval_keeps_its_patient_when_namesakes_are_merged(office, is_chosen):
-    """The request has the middle name, or the investigator selects one of two patients by the city."""
+    """The request has the middle name, or the administrator selects one of two patients."""
     namesakes = {"ANN": {"city": "HARTFORD"}, "ROSE": {"city": "NORWICH", **ELSEWHERE}}
     await open_case(office)
     for middle_name, home in namesakes.items():
@@ -265,22 +267,19 @@ async def test_an_approval_keeps_its_patient_when_namesakes_are_merged(office, i
     await settle(office, is_on=False)
     key = patient_key(Person("FENNELLY", "NORA", BORN_ON, "F", ""))
     first_id, second_id = (await office.send(PatientToldApart(patient_id=key, **DECISION))).result["patient_ids"]
-    collect = partial(office.open, HistoryReportCollected, requester="OFFICER")
-    request_ids, lists = {}, {}
-    for name in namesakes:
-        request_ids[name] = await approve_request(office, "FENNELLY", **({} if is_chosen else {"middle_name": name}))
-        if is_chosen:
-            lists[name] = await collect(request_id=request_ids[name])
+    if is_chosen:
+        request_ids = [await approve_request(office, "FENNELLY", patient_id) for patient_id in (first_id, second_id)]
+    else:
+        request_ids = [await approve_request(office, "FENNELLY", middle_name=name) for name in namesakes]
     office.now += timedelta(minutes=1)
     assert isinstance(await office.send(PatientMerged(patient_id=first_id, same_as=(second_id,), **DECISION)), Done)
 
-    for name, home in namesakes.items():
-        if is_chosen:
-            (number,) = [person.no for person in lists[name].persons if person.town == home["city"]]
-            answer = await office.choose("OFFICER", lists[name], number)
-        else:
-            answer = await collect(request_id=request_ids[name])
-        assert (answer.report.patient.town, len(answer.report.fills)) == (home["city"], 1)
+    reports = [
+        (await office.open(HistoryReportCollected, requester="OFFICER", request_id=request_id)).report
+        for request_id in request_ids
+    ]
+    found = [(report.patient.town, len(report.fills)) for report in reports]
+    assert (sorted(found) if is_chosen else found) == [("HARTFORD", 1), ("NORWICH", 1)]
 
 
 async def test_an_approval_outlasts_a_search_that_was_incomplete(office, monkeypatch):

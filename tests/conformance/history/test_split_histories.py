@@ -122,17 +122,6 @@ async def test_an_investigator_gets_only_the_approved_person(store, record, is_r
     assert "imilar" not in (answer.text or "")
 
 
-@pytest.mark.long
-@pytest.mark.parametrize(("phone", "is_warned"), [("2035550199", True), (WILLIAM["PAT17"], False)])
-async def test_an_unlinked_address_is_shown_to_the_administrator_until_a_decision(registry, phone, is_warned):
-    await registry.fill(CLINIC, 2, **WILLIAM | {"PAT12": "9 OTHER RD", "PAT16": "06902", "PAT17": phone})
-    request, copy = await read_request(registry), await make_copy(registry)
-    assert ("06902" in (request.subject_warning or ""), "06902" in (copy.text or "")) == (is_warned, is_warned)
-    for number in copy.possible_matches or ():
-        await registry.send(PatientMergeDeclined(proposal=number, **DECISION))
-    assert ((await read_request(registry)).subject_warning, (await make_copy(registry, "D")).text) == (None, None)
-
-
 async def test_a_closed_case_s_request_can_only_be_denied(registry):
     await registry.send(ReviewCaseClosed(account_id="KIM", case_number="C-1"))
     decision = {"request_id": "I", "administrator": "a@example.org"}

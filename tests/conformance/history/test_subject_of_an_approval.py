@@ -62,8 +62,10 @@ class Inquiry(SearchOffice):
         assert isinstance(await self.send(message), Done)
         return request_id
 
-    async def decide(self, request_id, decision="approve"):
-        decided = HistoryRequestDecided(request_id=request_id, administrator="a@example.org", decision=decision)
+    async def decide(self, request_id, decision="approve", **fields):
+        decided = HistoryRequestDecided(
+            request_id=request_id, administrator="a@example.org", decision=decision, **fields
+        )
         assert await self.send(decided) == DONE
         return request_id
 
@@ -324,7 +326,11 @@ async def test_a_former_name_matches_after_its_fills_are_gone(office):
     await office.send(PatientMerged(patient_id=keys["WOJCIK"], same_as=(keys["BRENNAN"],), **DECISION))
     await office.fill("FORMER", OWN, NPI, patient=dict(former), status="void")
     await office.read_all()
-    assert [person.last_name for person in (await office.search("Nora", "Brennan")).persons] == ["WOJCIK"]
+    await office.defer("KIM", "Nora", "Brennan", BORN_ON, case_number="C-1", request_id="P")
+    (person,) = (await office.open(HistoryRequestsListed, requester="JO", only="P")).requests[0].persons
+    office.now += timedelta(minutes=1)
+    answer = await office.collect(await office.decide("P", patient_id=person.patient_id))
+    assert (person.last_name, len(answer.report.fills)) == ("WOJCIK", 1)
 
 
 async def test_a_search_compares_only_visible_records(office):
@@ -353,7 +359,13 @@ async def test_saved_replies_obey_a_later_classification_as_a_treatment_program(
     await office.fills("Nora", "Brenan", BORN_ON, prescriber={"npi": NPI, "last_name": "LINDEN", "first_name": "SAM"})
     for middle_name in ("ANN", "BETH"):
         await office.fills("Ida", "Wojcik", BORN_ON, patient={"middle_name": middle_name})
-    candidates = await office.search("Ida", "Wojcik")
+    # Release 0.17.0 gave investigators a list to choose from, as an administrator still gets one.
+    candidates = await office.ask("JO", "Ida", "Wojcik", BORN_ON, reason="A complaint.")
+    await change(
+        office.store,
+        "UPDATE history_requests SET audience = 'investigator', requester_id = 'KIM', case_number = 'C-1', "
+        "decided_at = asked_at, collect_until = '2099-01-01'",
+    )
     reports = [
         await office.search("Nora", "Brenan"),
         await office.collect(await office.decide(await office.request(prescriber=NPI))),

@@ -44,6 +44,7 @@ async def test_an_officer_gets_no_similar_person_and_the_approver_learns_why(sit
     await page.goto(await site.link(officer.email, "history.decided"))
     await press(page, "Retrieve report")
     await expect(page.locator("main")).to_contain_text("No matching patient")
+    await expect(page.locator("main")).to_contain_text("match your request exactly")
     await expect(page.locator("main")).not_to_contain_text("Mario")
 
 
@@ -63,7 +64,8 @@ async def test_an_administrator_separates_a_namesake_before_giving_a_copy(site):
         await press(admin, "Create report")
 
     await make_copy()
-    await expect(admin.locator("main")).to_contain_text("ZIP codes 06106, 06902")
+    await expect(admin.locator("main")).to_contain_text("may be two people's")
+    await expect(admin.get_by_role("button", name="Print")).to_have_count(0)
     await check(admin)
     await press(admin, "Compare the records")
     await expect(admin.locator("main")).to_contain_text("9 Shore Rd", ignore_case=True)
@@ -73,3 +75,34 @@ async def test_an_administrator_separates_a_namesake_before_giving_a_copy(site):
     await make_copy()
     await expect(admin.locator("main")).to_contain_text("patient's copy")
     await expect(admin.locator("main")).not_to_contain_text("06902")
+
+
+async def test_an_administrator_approves_one_of_two_namesakes(site):
+    doctor, officer, last_name = await site.person(), await site.person(OFFICER), new_last_name()
+    for middle_name, zip_code, street in (("Ann", "06106", "1 Elm St"), ("Beth", "06902", "9 Shore Rd")):
+        await fills(
+            site, doctor, "Maria", last_name, patient={"middle_name": middle_name, "zip": zip_code, "address": street}
+        )
+    await site.does(ReviewCaseOpened, account_id=officer.id, case_number=last_name)
+    patient = {"first_name": "Maria", "last_name": last_name, "date_of_birth": BORN_ON, "gender": "F"}
+    await site.does(
+        HistoryRequested, request_id=last_name, requester=officer.id, case_number=last_name, patient=patient
+    )
+    approver = await site.person(ADMIN)
+    admin = await site.browser(approver)
+    await admin.goto(f"/admin/requests/{last_name}")
+    await fill(admin, {"Your decision": "Approve"})
+    await press(admin, "Save decision")
+    await expect(admin.get_by_role("alert")).to_contain_text("Select the patient whom you approve")
+    await expect(admin.locator("main")).to_contain_text("9 SHORE RD 06902")
+    await check(admin)
+    await admin.get_by_label("Maria Beth").check()
+    await press(admin, "Save decision")
+    await admin.goto(f"/admin/requests/{last_name}")
+    await expect(admin.locator("main")).to_contain_text(approver.email)
+
+    page = await site.browser(officer)
+    await page.goto(await site.link(officer.email, "history.decided"))
+    await press(page, "Retrieve report")
+    await expect(page.locator("main")).to_contain_text("06902")
+    await expect(page.locator("main")).not_to_contain_text("06106")

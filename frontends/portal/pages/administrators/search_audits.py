@@ -44,6 +44,7 @@ _VIEW_LABELS: Final = {
     "match": "Viewed the patient’s record in patient matching",
     "match_search": "Searched patient matching",
     "alert": "Viewed a patient alert",
+    "approval": "Approved an investigator’s request for the patient",
     "request": "Saw the patient in another user’s request",
 }
 

@@ -38,7 +38,7 @@ REQUEST_STATE_TAGS: Final = {
     "collected": ("Report retrieved", "good"),
     "choose": ("No patient selected", "look"),
     "no-data": ("No matching patient", ""),
-    "error": ("Search failed", "act"),
+    "error": ("No report was created", "act"),
     "received": ("Pending approval", "look"),
     "approved": ("Approved", "good"),
     "denied": ("Denied", "act"),
@@ -198,24 +198,25 @@ def _may_collect(context: RequestContext, request: ListedRequest, form: Form) ->
 def build_patient_choice_form(context: RequestContext, request: ListedRequest) -> Form:
     """Return the form in which the user chooses among the persons who may be meant."""
     persons = {str(person.no): person for person in request.persons or ()}
-    is_multiple = context.user.history != "investigator"
-    hint = "Select all records that belong to your patient. They will be combined into one report."
     field = _PersonChoice(
         "persons",
         "Patient",
-        hint=hint if is_multiple else "",
-        options={
-            number: f"{report_wording.patient_name(person)}, born {format_date(person.date_of_birth)}"
-            for number, person in persons.items()
-        },
-        hints={number: _describe_candidate(person, request) for number, person in persons.items()},
-        is_multiple=is_multiple,
+        hint="Select all records that belong to your patient. They will be combined into one report.",
+        options={number: name_candidate(person) for number, person in persons.items()},
+        hints={number: describe_candidate(person, request) for number, person in persons.items()},
+        is_multiple=True,
         errors={"missing": "Select a patient.", "not_listed": _EXPIRED, "list_expired": _EXPIRED},
     )
     return Form(context, field, name="choose", button="View report")
 
 
-def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
+def name_candidate(person: ListedPerson) -> str:
+    """Return the label of a person in a choice."""
+    return f"{report_wording.patient_name(person)}, born {format_date(person.date_of_birth)}"
+
+
+def describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
+    """Return the details that tell a person from the others in a choice."""
     details = [
         report_wording.sex(person.gender).capitalize() if person.animal_name is None else "Animal",
         report_wording.readable(person.town),
@@ -226,7 +227,9 @@ def _describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
         differences = describe_differences(person, request.patient, request.other_names or ())
         comparison = f"This record has a different {differences}."
     resemblance = report_wording.among_listed(person)  # This is empty unless another candidate is similar.
-    return f"Record {person.no}. {', '.join(filter(None, details))}. {comparison} {resemblance}".rstrip()
+    addresses = f"Addresses: {'; '.join(person.addresses)}." if person.addresses else ""
+    summary = f"Record {person.no}. {', '.join(filter(None, details))}."
+    return " ".join(filter(None, (summary, addresses, comparison, resemblance)))
 
 
 def _build_collect_form(context: RequestContext, request: ListedRequest) -> Form:

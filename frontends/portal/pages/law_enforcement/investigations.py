@@ -11,7 +11,13 @@ from starlette.responses import Response
 
 from frontends.portal.fields import Choice, Date, Group, Hidden, Text
 from frontends.portal.forms import Form
-from frontends.portal.pages.clinicians.requests import get_state_tag, read_cursor, read_request
+from frontends.portal.pages.clinicians.requests import (
+    describe_candidate,
+    get_state_tag,
+    name_candidate,
+    read_cursor,
+    read_request,
+)
 from frontends.portal.request_context import RequestContext
 from frontends.portal.routing import page
 from frontends.portal.wording import format_date
@@ -118,8 +124,8 @@ async def decide_request(context: RequestContext) -> Response:
     # An administrator sees the patient of another user's request only with ``is_deciding``, while it is pending or approved.
     request = await read_request(context, context.path["request"], is_deciding=True)
     form = _build_decision_form(context, request)
-    if form.values.get("decision") == "deny":  # A denial has no date range.
-        for name in _PERIOD_NAMES:
+    if form.values.get("decision") == "deny":  # A denial has no date range and no patient.
+        for name in form.fields.keys() & {*_PERIOD_NAMES, "patient_id"}:
             form.values[name] = None
             form.errors.pop(name, None)
     elif form.is_posted:
@@ -151,6 +157,7 @@ def _build_decision_form(context: RequestContext, request: ListedRequest) -> For
         Choice(
             "decision", "Your decision", options=_DECISIONS, hint="You can take back an approval, but not a denial."
         ),
+        *_list_patient_fields(request),
         Group(
             "Approved date range",
             Date("period.from_on", "Start date", hint=""),
@@ -168,6 +175,20 @@ def _build_decision_form(context: RequestContext, request: ListedRequest) -> For
             "nothing_to_decide": "Your decision was not saved. The request is not pending, or its case or account is closed."
         },
     )
+
+
+def _list_patient_fields(request: ListedRequest) -> list[Choice]:
+    """Return the choice of the patient, if the request needs one."""
+    persons = {str(person.patient_id): person for person in request.persons or ()}
+    field = Choice(
+        "patient_id",
+        "Patient to approve",
+        hint="The request does not identify exactly one patient. The investigator will see only the one whom you select.",
+        options={patient_id: name_candidate(person) for patient_id, person in persons.items()},
+        hints={patient_id: describe_candidate(person, request) for patient_id, person in persons.items()},
+        errors={"missing": "Select the patient whom you approve."},
+    )
+    return [field] if persons else []
 
 
 def _build_take_back_form(context: RequestContext) -> Form:
