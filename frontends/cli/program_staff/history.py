@@ -390,7 +390,7 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
     # A notice is not part of the output that the patient gets.
     if answer.possible_matches is not None or answer.withholding_cases:
         commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches or ())
-        print_stderr(f"{answer.text}{commands}")
+        print_stderr(f"{answer.text}{commands}" if answer.report or options.json else commands.strip())
 
 
 def write_page(file: Path, page: str) -> None:

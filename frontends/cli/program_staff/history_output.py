@@ -45,6 +45,8 @@ def print_candidates(answer: HistoryAnswer, criteria: Criteria) -> None:
         json=False,
     )
     for person in answer.persons:
+        if person.addresses:
+            print_wrapped(f"{person.no}. Addresses: {'; '.join(person.addresses)}.")
         # This is a sentence on how the person compares with the other candidates, or empty.
         relation_to_others = among_listed(person)
         if relation_to_others:
