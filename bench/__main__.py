@@ -70,7 +70,7 @@ FIGURES: Mapping[str, Figure] = {
     "recovery": recovery,
 }
 QUICK = Size(
-    rounds=1, record_rounds=1, records=2_000, files=24, seconds=4, big_file_records=5_000, growth_rows=100_000,
+    rounds=1, record_rounds=1, records=2_000, files=8, seconds=2, big_file_records=5_000, growth_rows=10_000,
     entrance_seconds=5, switching_fills=20_000, quarter_fills=100_000, past_searches=5_000,
     memory_units=5, round_trip_seconds=1, day_fills=200,
 )  # fmt: skip

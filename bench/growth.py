@@ -33,8 +33,8 @@ from workers.startup.process import build_processor
 _FILE_RECORDS, _FILES = 5_000, 2
 _DAY_FILE_RECORDS, _WARM_UP_FILLS, _REQUESTS_AT_ONCE = 500, 50, 8
 _JOURNAL_SECONDS = 300
-_LOADS = (Load(5, 250), Load(10, 500), Load(20, 1_000), Load(30, 1_500))
-"""At 1,000 records a second, one day of the whole United States arrives in half an hour."""
+_LOADS = (Load(5, 5), Load(10, 10), Load(20, 20), Load(5, 500))
+"""A state has about one record for each report. The last load is a backlog of files."""
 _POSTGRES = (
     "shared_buffers = '4GB'",
     "max_wal_size = '8GB'",

@@ -114,9 +114,10 @@ class SearchedSite:
 
     async def measure_latency(self, portal: Publisher, seconds: int, load: Load) -> Latency:
         """Request patient reports at a steady rate while files arrive, and return how long the replies took."""
-        files_per_second = load.records_per_second / _FILE_RECORDS
+        file_records = min(load.records_per_second, _FILE_RECORDS)
+        files_per_second = load.records_per_second / file_records
         bodies = [
-            state.state_file(next(self.files), _FILE_RECORDS, now(), self.people)
+            state.state_file(next(self.files), file_records, now(), self.people)
             for _ in range(round(seconds * files_per_second))
         ]
         requests = []
