@@ -45,7 +45,7 @@ from messages.values.animal_names import is_animal_name
 from messages.values.garbled_names import is_garbled
 from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from messages.values.patient_codes import species_code
-from messages.values.person_names import is_placeholder, placeholder_names
+from messages.values.person_names import PLACEHOLDER_WORDS, is_placeholder, placeholder_names
 
 _VALUE_CHECKED_ELSEWHERE = frozenset("TH03 TH07 DSP01 DSP02 DSP04 DSP06 DSP09 DSP10 DSP13 CDI04".split())
 """These fields have checks of their own, which replace the general ones of codes, formats and lengths."""
@@ -55,7 +55,7 @@ _US_ADDRESS_FIELDS = frozenset({"PAT12", "PAT14", "PAT15", "PAT16"})
 _RECORD_KEY_FIELDS = frozenset({"DSP05", "DSP06", "DSP09"})  # They identify a record (rule 48).
 PLACEHOLDERS = frozenset("UNKNOWN UNK TEST TESTING PATIENT NONE NA N/A XXX ANONYMOUS REPORT ZERO".split())
 """Words that are entered in place of a person's real name (check R27)."""
-_SUSPECT_NAMES = PLACEHOLDERS | {"NULL"}
+_SUSPECT_NAMES = PLACEHOLDERS | PLACEHOLDER_WORDS | {"NULL"}
 _STATE = re.compile(r"[A-Za-z]{2}")
 _ZIP = re.compile(r"[0-9]{5}(?:-?[0-9]{4})?")
 NO_FINDINGS: tuple[Finding, ...] = ()
@@ -259,7 +259,10 @@ def _find_garbled_names(segment: str, positions: tuple[int, ...], fields: Sequen
 
 def may_be_placeholder(name: str) -> bool:
     """Return whether check R27 has to look at a name. Whether Na or Null is real depends on the person's other name."""
-    return name.upper() in _SUSPECT_NAMES or is_placeholder(name)
+    word = name.upper()
+    if word.isalpha():  # This is nearly every name, and the pattern would slow down a file.
+        return word in _SUSPECT_NAMES or "XXX" in word
+    return word.strip() in _SUSPECT_NAMES or is_placeholder(word)
 
 
 def _find_placeholder_names(segment: str, positions: tuple[int, ...], fields: Sequence[str]) -> list[Finding]:

@@ -85,6 +85,8 @@ def open_file(raw: bytes) -> Frame | Finding:
     """Return the frame of a whole file in any encoding, or a finding as ``open_frame`` does."""
     utf8 = io.BytesIO(raw)  # This copies the file, which may have 96 MB, only when it is first written to.
     for block in map(str.encode, read_blocks(io.BytesIO(raw))):
+        if utf8.tell() == 0 and not b"TH".startswith(block.lstrip()[:2]):  # Decoding all of a binary file is slow.
+            return Finding("F01", "TH")
         if raw.startswith(block, utf8.tell()):
             utf8.seek(len(block), io.SEEK_CUR)
         else:

@@ -6,11 +6,13 @@ When in doubt, treat a word as a name: Na, Nan, Null, Nil and Blank are all real
 import re
 from typing import Final
 
+PLACEHOLDER_WORDS: Final = frozenset("NONE UNK UNKNOWN UNSPECIFIED UNDEFINED UNAVAILABLE REDACTED TBD".split())
+"""Apart from XXX, these are all the placeholders that have only letters."""
 _PLACEHOLDER: Final = re.compile(
-    r"""
+    rf"""
     [\W\d_]+ | \\N | [#<(\[]\W*(NA|NULL|BLANK|EMPTY|VALUE|REF|NAME)\W*
     | \W*(
-        N\s*[/\\.]\s*A | NONE | UNK | UNKNOWN | UNSPECIFIED | UNDEFINED | UNAVAILABLE | REDACTED | TBD | XXX+
+        N\s*[/\\.]\s*A | {"|".join(sorted(PLACEHOLDER_WORDS))} | XXX+
         | NO[ _]NAME | NOT[ _](APPLICABLE|AVAILABLE|GIVEN|KNOWN|PROVIDED|RECORDED|SPECIFIED)
     )\W*
     """,
