@@ -8,6 +8,7 @@ import tempfile
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
+from random import Random
 from typing import Any
 
 from bench.checkouts import find_python
@@ -27,6 +28,11 @@ def main() -> None:
     print(
         f"{len(patients):,} patients, {len(others):,} other people, {records:,} records, seed {given.seed}", flush=True
     )
+    chance = Random(given.seed)
+    for story in patients + others:
+        for _, record in story.sent:
+            if chance.random() < given.uncorrected:
+                record["payment_type"] = "77"  # It is rejected, and never corrected.
     seen = _play(given.other.resolve(), given.drugs.resolve(), _year(patients, others))
     rules, verdicts, cases = defaultdict(set), [], []
     for prescriber, rule in seen["alerts"]:
@@ -39,8 +45,7 @@ def main() -> None:
             case = {"kind": story.kind, "variant": story.variant, "page": found.page, "email": found.email}
             cases.append(case | {"records": [record for _, record in story.sent], "answers": answers})
     _print_figures(verdicts)
-    warned = sum("records_rejected" in json.dumps(answers) for answers in seen["answers"])
-    print(f"{'all: a caution about a record that awaits correction':58}{warned:6,} of {len(patients):5,}")
+    _print_awaited(seen["answers"])
     _print_kinds(verdicts)
     if given.cases:
         given.cases.write_text("".join(f"{json.dumps(case)}\n" for case in cases))
@@ -49,6 +54,7 @@ def main() -> None:
 def _arguments() -> argparse.Namespace:
     parser = make_parser("python -m bench.warnings", __doc__, oldest_version="0.16.0")
     parser.add_argument("--patients", type=int, default=2000)
+    parser.add_argument("--uncorrected", type=float, default=0, help="the share of records that are rejected for good")
     parser.add_argument("--cases", type=Path, help="write each wrong case to this file, as a line of JSON")
     given = parser.parse_args()
     check_arguments(parser, given)
@@ -106,6 +112,21 @@ def _print_figures(verdicts: Sequence[Verdict]) -> None:
     for title, group, counts in figures:
         number = sum(bool(counts(found)) for found in group)
         print(f"{title:58}{number:6,} of {len(group):5,}{number / max(len(group), 1):8.1%}")
+
+
+def _print_awaited(answers: Sequence[list[dict[str, Any]]]) -> None:
+    warned = [answer.get("report", {}) for *_, answer in answers if "records_rejected" in json.dumps(answer)]
+    figures = {
+        "all: a caution about a record that awaits correction": len(warned),
+        "  with an incomplete result": sum(
+            not all(one["is_complete"] for one in report.get("assessments", ())) for report in warned
+        ),
+        "  with an incomplete dose for today": sum(
+            report.get("summary", {}).get("mme_is_complete") is False for report in warned
+        ),
+    }
+    for title, number in figures.items():
+        print(f"{title:58}{number:6,} of {len(answers):5,}")
 
 
 def _print_kinds(verdicts: Sequence[Verdict]) -> None:

@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Final
 
 from store.contract import Transaction
+from store.dispensing import error_subjects
 from store.fields import read_one
 
 NOT_DISPENSED: Final = "The pharmacy confirmed that the prescription was not dispensed."
@@ -37,6 +38,7 @@ async def close_error(
     """Close a record's error, and store which contact did so. Return False if another transaction closed it first."""
     if not await tx.run("dismissed_errors.close", error_id=record.error_id, closed_at=now):
         return False
+    await error_subjects.delete_of_errors(tx, [record.error_id])
     await tx.run(
         "submissions.insert_closing",
         seq=record.seq,

@@ -8,6 +8,8 @@ record and then the void, so the record stays void.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
+from itertools import zip_longest
+from operator import ne
 from typing import Final, Literal, NamedTuple
 
 from store.contract import Value
@@ -42,6 +44,19 @@ class Version:
     def said(self) -> MessageStamp:
         """Return the time and the sequence number of the message."""
         return MessageStamp(self.reported_at, self.seq)
+
+    @property
+    def patient(self) -> tuple[str, ...]:
+        """Return the names and the date of birth, without case and punctuation."""
+        values = (
+            str(self.content[column]) for column in ("patient_last_name", "patient_first_name", "patient_born_on")
+        )
+        return tuple("".join(filter(str.isalnum, value.casefold())) for value in values)
+
+    def has_other_patient(self, other: Version) -> bool:
+        """Return whether two patients differ by more than one misspelled value. Twins differ in the first initial."""
+        (_, first_name, _), (_, other_first_name, _) = self.patient, other.patient
+        return sum(map(ne, self.patient, other.patient, strict=True)) > 1 or first_name[:1] != other_first_name[:1]
 
 
 class VersionResult(NamedTuple):
@@ -82,12 +97,32 @@ def _sort_versions(versions: Sequence[Version], order: MessageOrder) -> list[Ver
     return sorted(versions, key=lambda version: (ranks[version.said], version.no))
 
 
-def replay(versions: Sequence[Version], late: Version, order: MessageOrder) -> tuple[bool, RecordState]:
-    """Return whether the record was active before the late version, and its state after all versions."""
-    was_active = False
+def replay(versions: Sequence[Version], late: Version, order: MessageOrder) -> tuple[bool | None, RecordState]:
+    """Return whether the record was active before the late version, or None if that is a void that misses, and its last state."""
+    was_active: bool | None = False
     state = RecordState()
-    for version in _sort_versions(versions, order):
+    in_effect: list[Version] = []
+    ordered = _sort_versions(versions, order)
+    for version, following in zip_longest(ordered, ordered[1:]):
+        is_replaced = following is not None and following.seq == version.seq
+        has_missed = version.status == "void" and not is_replaced and _names_former_patient(version, in_effect)
         if version is late:
-            was_active = state.is_active
-        state = state.after(version)
+            was_active = None if has_missed else state.is_active
+        if not has_missed:
+            state = state.after(version)
+            if version is state.version:
+                in_effect.append(version)
     return was_active, state
+
+
+def _names_former_patient(void: Version, in_effect: Sequence[Version]) -> bool:
+    """Return whether a void names a patient whom earlier messages have replaced. It was then meant for the wrong record."""
+    if not in_effect or in_effect[-1].status == "void" or not void.has_other_patient(in_effect[-1]):
+        return False
+    before = next((version for version in reversed(in_effect) if version.seq != void.seq), None)
+    if before is None or before.status == "void" or before.patient != in_effect[-1].patient:
+        return False  # Within one message, the order decides.
+    records = [version for version in in_effect if version.status != "void"]
+    # A void that has worked is stored with its record's text, so nobody knows whom it named.
+    has_own_text = all(record.content["original"] != void.content["original"] for record in records)
+    return has_own_text and any(record.patient == void.patient for record in records)

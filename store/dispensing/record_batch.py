@@ -217,6 +217,8 @@ class RecordBatch:
             return VersionResult(was_active=False, is_outdated=state.is_active and state.version is not late_version)
 
         self._store_replay(record, state, current, new_versions, by_seq=by_seq)
+        if was_active is None:
+            return VersionResult(was_active=False)
         is_other_message_in_effect = state.version.seq != late_version.seq
         agrees_on_void = late_version.status == "void" and not state.is_active
         return VersionResult(was_active, is_outdated=is_other_message_in_effect and not agrees_on_void)

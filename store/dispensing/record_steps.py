@@ -101,9 +101,11 @@ class _Round:
         self._seq = seq
         self._stores_unknown = stores_unknown
         self._equivalent_keys: Mapping[RecordKey, Sequence[RecordKey]] = {}
+        self._last_steps: Mapping[RecordKey, Step] = {}
 
     async def apply(self, steps: Sequence[Step]) -> list[StepResult]:
         await self._load(steps)
+        self._last_steps = {step.key: step for step in steps}
         appliers = {"new": self._add, "revise": self._revise, "void": self._void}
         results = [await appliers[step.version.status](step) for step in steps]
         await self._batch.save()
@@ -122,7 +124,7 @@ class _Round:
         for step in steps:
             for key in self._equivalent_keys.get(step.key) or (step.key,):
                 record = batch.records.get(key)
-                if record and not batch.is_in_order(record, step.version.said):
+                if record and (not batch.is_in_order(record, step.version.said) or _names_other(step, record)):
                     late_records.append(record)
         await batch.load_histories(late_records)
 
@@ -190,7 +192,7 @@ class _Round:
         if record is None:
             batch.insert(step.key, step.version)
             return StepResult("voids_not_found")
-        if batch.is_in_order(record, step.version.said):
+        if batch.is_in_order(record, step.version.said) and not await self._may_miss(step, record):
             result = VersionResult(was_active=record.is_active)
             batch.supersede(record, step.version)
         else:
@@ -198,6 +200,14 @@ class _Round:
         if result.was_active:
             return StepResult("voided", is_outdated=result.is_outdated)
         return StepResult("voids_not_found", is_outdated=result.is_outdated, was_voided=True)
+
+    async def _may_miss(self, void: Step, record: StoredRecord) -> bool:
+        """Return whether a void may name the record's former patient, which only a replay of its history decides."""
+        if self._last_steps[void.key] is not void or not _names_other(void, record):
+            return False
+        return any(
+            version.patient == void.version.patient for version in await self._batch.list_earlier_versions(record)
+        )
 
     async def _find_target(self, step: Step) -> StoredRecord | None:
         """Return the record that a revision or void refers to: its own, or else the only one with an equivalent key."""
@@ -222,6 +232,13 @@ class _Round:
 
 def _is_active(record: StoredRecord | None) -> bool:
     return record is not None and record.is_active
+
+
+def _names_other(step: Step, record: StoredRecord) -> bool:
+    """Return whether a step is a void that names another patient than its active record."""
+    version = step.version
+    names_patient = version.status == "void" and bool(version.content["patient_born_on"])
+    return names_patient and record.is_active and version.has_other_patient(record.version)
 
 
 def _has_same_text(record: StoredRecord, version: Version) -> bool:

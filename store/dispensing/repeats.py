@@ -1,7 +1,6 @@
 """Read the stored files and records that a pharmacy may be sending for a second time (rule 48)."""
 
 import json
-from collections import defaultdict
 from collections.abc import Collection, Mapping
 from dataclasses import dataclass
 from typing import NamedTuple
@@ -9,9 +8,7 @@ from typing import NamedTuple
 from store.contract import Transaction
 from store.dispensing.order import MessageStamp
 from store.fields import build_from_row, read_one
-from store.fill_rows import PATIENT_COLUMN_NAMES, FillPatient, RecordKey, read_fill_key
-
-_KeyWithoutQuantity = tuple[str, str, str, int, int]
+from store.fill_rows import RecordKey, read_fill_key
 
 
 @dataclass(frozen=True, slots=True)
@@ -55,24 +52,6 @@ class RecordVersion(NamedTuple):
     def revises(self, other: RecordVersion) -> bool:
         """Return whether this is a revision that was made after another record."""
         return self.is_revision and self.order > other.order
-
-
-@dataclass(frozen=True, slots=True)
-class ActiveRecord:
-    """An active record, with the fields that decide whether another record is the same fill."""
-
-    identity: RecordKey
-    """The record's key (rule 48)."""
-    quantity: str
-    """The quantity in that key."""
-    product_id: str
-    """The NDC, or another product number."""
-    ingredients: str
-    """The NDCs of a compound, separated by spaces."""
-    patient: tuple[str, ...]
-    """Last name, first name, date of birth, gender, ZIP code and species."""
-    version: RecordVersion
-    """When and how it was last reported."""
 
 
 async def find_first_attempt(
@@ -130,27 +109,3 @@ async def delete_rejected_new(tx: Transaction, seq: int, except_dispensers: Coll
     """Delete what ``insert_rejected_new`` has stored for a transaction. Return the dispensers and prescription numbers."""
     rows = await tx.rows("repeats.delete_rejected_new", seq=seq, but_of=json.dumps(sorted(except_dispensers)))
     return {(row["dispenser"], row["prescription_number"]) for row in rows}
-
-
-async def load_active_by_fill(tx: Transaction, identities: Collection[RecordKey]) -> list[list[ActiveRecord]]:
-    """Return the active records whose keys equal one of these in everything but the quantity, grouped by fill."""
-    fills = {_without_quantity(identity) for identity in identities}
-    rows = await tx.rows("repeats.active_of_fills", fills=json.dumps(list(fills))) if fills else ()
-    records_by_fill: dict[_KeyWithoutQuantity, list[ActiveRecord]] = defaultdict(list)
-    for row in rows:
-        record = ActiveRecord(
-            identity=read_fill_key(row),
-            quantity=row["quantity"],
-            product_id=row["product_id"],
-            ingredients=row["ingredients"],
-            patient=FillPatient._make(row[column] for column in PATIENT_COLUMN_NAMES),
-            # ``basis`` says how the current version was sent, and ``revision`` is its version number.
-            version=RecordVersion(row["said_at"], is_revision=row["basis"] == "revise", is_first=row["revision"] == 1),
-        )
-        records_by_fill[_without_quantity(record.identity)].append(record)
-    return list(records_by_fill.values())
-
-
-def _without_quantity(identity: RecordKey) -> _KeyWithoutQuantity:
-    dispenser, number, filled_on, fill_number, _, partial_fill = identity
-    return dispenser, number, filled_on, fill_number, partial_fill

@@ -11,6 +11,7 @@ from typing import Any
 from store.contract import Store, Transaction
 from store.engines.postgres import PostgresStore
 from store.engines.sqlite import SqliteStore, _migrate, open_sqlite
+from store.statements import migrations, split_script
 
 
 class ProcessEnded(BaseException):
@@ -107,3 +108,11 @@ async def change(store: Store, statement: str) -> None:
 async def count_inbox(tx):
     """Return the number of messages in each state."""
     return {row["state"]: row["number"] for row in await tx.rows("overview.inbox_counts", after=0, limit=10**9)}
+
+
+async def repeat_data_migration(store: Store, name: str) -> None:
+    """Run a migration's statements again, except those that change the schema."""
+    script = dict(migrations("postgres" if isinstance(store, PostgresStore) else "sqlite"))[name]
+    for statement in split_script(script):
+        if statement.startswith(("INSERT", "UPDATE")):
+            await change(store, statement)

@@ -243,6 +243,17 @@ async def test_dismissing_errors_says_what_remains(portal, admin, days, remainin
     assert ("further reminders" in browser.text) == bool(remaining)
 
 
+@pytest.mark.parametrize("is_nothing_missing", [False, True])
+async def test_a_dismissed_record_is_awaited_unless_nothing_is_missing(portal, admin, is_nothing_missing):
+    own = await pharmacy(portal, submitters=("test",))
+    await submit(portal, own, own.record("1", DSP09="none"))
+    browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/errors")
+    await browser.press(
+        "Dismiss errors", {"Reason": "Called.", "No fill is missing from patient reports": is_nothing_missing}
+    )
+    assert portal.counted.number("SELECT count(*) FROM error_subjects") == (0 if is_nothing_missing else 1)
+
+
 async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     own = await pharmacy(portal, submitters=("test",))
     await submit(portal, own, own.record("1", DSP09="none"), own.record("2", DSP09="none"))

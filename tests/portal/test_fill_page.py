@@ -239,7 +239,9 @@ async def test_an_open_error_fills_in_the_form_that_ends_it(portal):
     rest = {
         label: text for label, text in practice.answers.items() if label not in ("Prescription number", "Date filled")
     }
-    assert (await page.press(ENTER, rest)).title == STORED
+    await page.press(ENTER, rest)  # The rejected record names a person, and these answers an animal.
+    assert page.error_at("Reason for the change").startswith("The patient that you entered does not match")
+    assert (await page.press(ENTER, {"Reason for the change": "Different patient"})).title == STORED
     await page.open("/reports")
     await page.press("Mark as not dispensed for prescription 7002")
     await page.press("Dismiss error")

@@ -13,14 +13,16 @@ from tests.simulation.checks import Check
 from tests.simulation.sent import SentMessage
 from tests.simulation.story.cast import Cast
 
-RECORDS = frozenset({"dispensations", "dispensation_versions", "patient_identities", "unread_persons"})
+RECORDS = frozenset(
+    {"dispensations", "dispensation_versions", "patient_identities", "unread_persons", "error_subjects"}
+)
 SEARCHES = frozenset({"history_requests", "search_audits", "searched_names"})
 """A search, and an audit of who searched for a patient, are stored with their criteria (rules 112 and 124)."""
 BODIES = frozenset({"dead_letters", "deferred"})
 WORDS = frozenset({"tickets", "ticket_history", "conduct_cases", "conduct_history", "patient_alerts"})
 """What people write in tickets, cases and alerts: stored, shown in the portal, and nowhere else (rules 27, 28)."""
 MAY_NUMBER = frozenset(
-    {"patient_records", "missed_reviews", "open_errors", "error_subjects", "submissions", "outbox", "inbox"}
+    {"patient_records", "missed_reviews", "open_errors", "submissions", "outbox", "inbox"}
     | {"clinical_alerts", "ended_alerts", "rejected_new_records"}
 )
 """Prescription numbers alone: what follows the records, and reports to whoever handed them in (rule 47)."""

@@ -139,6 +139,14 @@ def may_correct_quantity_or_date(one: Content, other: Content) -> bool:
     return "DSP08" not in list_differing_fields(one, other)
 
 
+def may_revise_other_key(revision: Content, other: Content) -> bool:
+    """Return whether a revision may be meant for a record with another key. Numbered partial fills are separate fills."""
+    is_other_part = revision.partial_fill and other.partial_fill and revision.partial_fill != other.partial_fill
+    if is_other_part and (revision.filled_on, revision.quantity) != (other.filled_on, other.quantity):
+        return False
+    return revision.products == other.products or not list_differing_patient_fields(revision, other)
+
+
 def outline_fill(content: Content) -> FillOutline:
     """Return a record's patient, drug and days' supply."""
     return FillOutline(

@@ -62,7 +62,7 @@ async def _dismiss_part_of_file(
 ) -> None:
     """Stop waiting for one record of a failed file, or for its unreadable records."""
     message = context.message
-    open_files = await failed_files.load_open(context.tx, [error.dispenser], senders=())
+    open_files = await failed_files.load_open(context.tx, [error.dispenser], (), [message.prescription_number or ""])
     failed_file = next((file for file in open_files if file.no == error.error_id), None)
     if failed_file is None:
         raise _NOT_OPEN

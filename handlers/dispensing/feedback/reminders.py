@@ -138,9 +138,11 @@ async def _load_awaited(context: Context, errors: Sequence[UncorrectedSubmission
     """Return what these errors of failed files await, by file. The errors of a file's other pharmacies are left out."""
     awaited: dict[int, set[AwaitedRecord]] = defaultdict(set)
     for error in errors:
-        for failed_file in await failed_files.load_open(context.tx, [error.dispenser], [error.sender]):
+        for failed_file in await failed_files.load_open(
+            context.tx, [error.dispenser], [error.sender], prescriptions=()
+        ):
             if (failed_file.seq, failed_file.number) == (error.seq, error.dispenser):
-                awaited[error.seq].update(failed_file.awaited_records)
+                awaited[error.seq].update(await failed_files.load_awaited(context.tx, failed_file.no))
     return awaited
 
 

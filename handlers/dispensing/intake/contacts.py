@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from handlers.context import AnyContext, HandlerContext, PrepareContext
 from handlers.dispensing.checks.parsing import ParsedSubmission, read_file
 from handlers.dispensing.feedback.reports import get_pharmacy_number
-from handlers.dispensing.intake.form_corrections import complete_correction
+from handlers.dispensing.intake.form_corrections import complete_correction, confirm_awaited_patient
 from handlers.dispensing.intake.form_files import refuse_unless_all_apply
 from handlers.dispensing.intake.submissions import store_submission
 from handlers.outcomes import Done, Refuse
@@ -53,6 +53,8 @@ async def file_uploaded(context: HandlerContext[DispensationFileUploaded, Parsed
     if message.is_from_form:
         # The portal generated this file from a web form, so it must take effect completely or not at all.
         await refuse_unless_all_apply(context, submission, contact)
+        if not message.is_correction:
+            await confirm_awaited_patient(context, contact)
     return await store_submission(
         context, submission, file_name=message.file_name or "", body_bytes=len(message.content), contact=contact
     )

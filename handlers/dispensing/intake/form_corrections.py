@@ -7,7 +7,7 @@ voided one. The result is a file that is checked and stored like any other.
 
 from collections.abc import Sequence
 from itertools import chain, islice
-from typing import Final
+from typing import Final, NoReturn
 
 from handlers.context import HandlerContext
 from handlers.dispensing.checks.differing import is_other_name
@@ -24,7 +24,7 @@ from messages.asap.values import Record
 from messages.dispensation import DispensationFileUploaded
 from messages.form_file import KEY_FIELDS, NEW, REVISE, Values, write_file
 from messages.record_layout import VERSION
-from store.dispensing import stored_fills
+from store.dispensing import error_subjects, pharmacy_numbers, stored_fills
 from store.dispensing.dispensations import Content
 
 _Context = HandlerContext[DispensationFileUploaded, ParsedSubmission]
@@ -58,9 +58,7 @@ async def complete_correction(context: _Context, contact: str) -> ParsedSubmissi
 
     changes_patient = _changes_patient(typed, on_file, stored)
     if changes_patient and context.message.patient_change is None:
-        if has_portal_stopped_waiting(context):
-            mail_refused_fill(context, contact, stored.prescription_number, advice=_OTHER_PATIENT)
-        raise Refuse("other_patient", _OTHER_PATIENT, field="patient_change", keeps_writes=True)
+        _refuse_other_patient(context, contact, stored.prescription_number)
 
     is_same_drug = typed.get("DSP08", stored.product_id) == stored.product_id
     outdated = _list_outdated(typed, on_file, is_same_drug, context.message.patient_change == "other_patient")
@@ -74,6 +72,29 @@ async def complete_correction(context: _Context, contact: str) -> ParsedSubmissi
     is_revision = len(records) == 1 and not (changes_patient and stored.dispenser != records[0].dispenser)
     record["DSP01"] = REVISE if is_revision else NEW
     return _parse(context, [record] if is_revision else [void, record], ingredients)
+
+
+async def confirm_awaited_patient(context: _Context, contact: str) -> None:
+    """Refuse a form's new record that would close the error of another patient's record, unless the form says why."""
+    contents = [content for run in context.prepared.runs if run.status == "new" for content in run.contents]
+    if context.message.patient_change or not contents:
+        return
+    aliases = await pharmacy_numbers.load_all_aliases(context.tx, {content.dispenser for content in contents})
+    for content in contents:
+        numbers = {content.dispenser, *aliases.get(content.dispenser, ())}
+        for awaited in await error_subjects.load_by_prescription(context.tx, numbers, [content.prescription_number]):
+            if awaited.said_at and awaited.filled_on in ("", content.filled_on):
+                typed, rejected = _read_fields(content.original), _read_fields(awaited.original)
+                if any(
+                    is_other_name(typed.get(name, ""), rejected[name]) for name in rejected.keys() & _PATIENT_IDENTITY
+                ):
+                    _refuse_other_patient(context, contact, content.prescription_number)
+
+
+def _refuse_other_patient(context: _Context, contact: str, prescription_number: str) -> NoReturn:
+    if has_portal_stopped_waiting(context):
+        mail_refused_fill(context, contact, prescription_number, advice=_OTHER_PATIENT)
+    raise Refuse("other_patient", _OTHER_PATIENT, field="patient_change", keeps_writes=True)
 
 
 def _read_records(context: _Context) -> Sequence[Record]:

@@ -8,7 +8,7 @@ from handlers.outcomes import Done
 from messages.dispensation import DispensationFileSubmitted, DispensationFileUploaded
 from messages.dispenser import DispenserErrorDismissed, DispenserErrorsClosed, DispenserSenderContactSet, ErrorsOfFile
 from tests.helpers.asap_writer import write_transaction, write_zero_report
-from tests.helpers.databases import change, rows
+from tests.helpers.databases import change, repeat_data_migration, rows
 from tests.helpers.pharmacy_files import NERVE, PHARMACY, as_test, file, hand_in, register
 from tests.helpers.reporting_month import ADMINISTRATOR, CONTACT, DEA, ReportingMonth, fill, june
 
@@ -528,6 +528,8 @@ async def test_a_pharmacy_is_reminded_only_of_its_own_prescriptions(month):
 async def test_an_error_of_release_0_6_0_stays_open_until_its_data_arrives(month, stored_by_0_6_0, expected):
     await fail(month)
     await change(month.store, f"UPDATE open_errors SET awaited_records = '{stored_by_0_6_0}'")
+    await change(month.store, "DELETE FROM error_subjects")
+    await repeat_data_migration(month.store, "1200_awaited_values")
     await month.send_record(3, filled_on=3)
     assert await awaited(month) == expected
     assert len(await month.remind(4)) == 1

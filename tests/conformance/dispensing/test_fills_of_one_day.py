@@ -182,6 +182,6 @@ async def test_the_records_of_one_file_count_in_their_order(month, histories, do
     assert await read_dose(month) == dose
 
 
-async def test_a_void_finds_its_record_by_the_key_although_the_patient_was_revised(month):
+async def test_a_void_misses_a_record_whose_patient_was_revised(month):
     await deliver(month, [[record] for record in build_records("1 new, 1 renamed, 1 voided")], range(3))
-    assert await rows(month.store, "SELECT patient_first_name, state FROM dispensations") == [("MAX", "voided")]
+    assert await rows(month.store, "SELECT patient_first_name, state FROM dispensations") == [("MAX", "active")]

@@ -82,7 +82,9 @@ async def _close_errors(site: InProcessSite, wrong: Record) -> None:
         if row["number"] == wrong["PHA03"]:
             errors = (ErrorsOfFile(file=row["file"], number=row["number"]),)
             await site.send(
-                DispenserErrorsClosed(administrator=CHIEF, errors=errors, reason="The number was mistyped.")
+                DispenserErrorsClosed(
+                    administrator=CHIEF, errors=errors, reason="The number was mistyped.", nothing_missing=True
+                )
             )
 
 

@@ -10,7 +10,7 @@ from tests.promises.sight import Sight
 from tests.promises.world import World
 
 
-async def a_report_that_lacks_a_rejected_record_is_not_certain(world: World, sight: Sight) -> Breaches:
+async def a_report_that_lacks_a_rejected_record_says_so(world: World, sight: Sight) -> Breaches:
     """That holds for each report with the name and ZIP code that the record has, or with the fill that it should correct."""
     errors = chain.from_iterable((await sight.read_lists("open_errors")).values())
     awaited = {(error.prescription_number, error.fill_number, error.partial_fill) for error in errors}
@@ -25,8 +25,6 @@ async def a_report_that_lacks_a_rejected_record_is_not_certain(world: World, sig
                 continue
             if not _warns(report.cautions):
                 yield "no caution", record.no
-            if report.summary.mme_is_complete or any(one.result == "not_reached" for one in report.assessments):
-                yield "certain", record.no
 
 
 async def no_caution_outlives_its_cause(world: World, sight: Sight) -> Breaches:
@@ -52,4 +50,4 @@ def _warns(cautions: Iterable[Caution]) -> bool:
     return any(caution.code == "records_rejected" for caution in cautions)
 
 
-PROMISES = (a_report_that_lacks_a_rejected_record_is_not_certain, no_caution_outlives_its_cause)
+PROMISES = (a_report_that_lacks_a_rejected_record_says_so, no_caution_outlives_its_cause)

@@ -50,7 +50,11 @@ async def report_through_the_portal(office: ErrandOffice) -> None:
     (error_id, file), _ = await rows(office.stage.store, query)
     await office.send(d.DispenserErrorDismissed(contact=pharmacy.contact, error_id=error_id))
     errors = (d.ErrorsOfFile(file=file, number=pharmacy.dea),)
-    await office.send(d.DispenserErrorsClosed(administrator=CHIEF, errors=errors, reason="It was a test record."))
+    await office.send(
+        d.DispenserErrorsClosed(
+            administrator=CHIEF, errors=errors, reason="It was a test record.", nothing_missing=True
+        )
+    )
 
 
 @errand

@@ -10,7 +10,7 @@ from starlette.exceptions import HTTPException
 from starlette.responses import Response
 
 from frontends.portal import wording
-from frontends.portal.fields import Choice, Text
+from frontends.portal.fields import Checkbox, Choice, Text
 from frontends.portal.forms import Form
 from frontends.portal.pages.dispensers.missing_days import MissingDaysForm, list_periods
 from frontends.portal.request_context import RequestContext
@@ -93,6 +93,12 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
             hint="Note who you spoke with and what they said. Do not include patient names.",
             rows=3,
             errors={"missing": "Enter the reason for dismissing these errors."},
+        ),
+        Checkbox(
+            "nothing_missing",
+            "No fill is missing from patient reports",
+            hint="Check this only if the records were tests, were not dispensed, or are on file under another number.",
+            is_optional=True,
         ),
         button="Dismiss errors",
         initial={"errors": list(files)} if len(files) == 1 else {},

@@ -26,6 +26,7 @@ from frontends.portal.pages.dispensers.fill_questions import (
     ABROAD,
     PATIENT_CHANGE,
     PRESCRIBER,
+    REPLACED_PATIENT,
     REPORTED,
     build_correction_groups,
     build_fill_groups,
@@ -196,7 +197,10 @@ def _list_questions(mode: _Mode, pharmacies: Sequence[OwnPharmacy], answers: Map
         Hidden("dispenser") if len(options) == 1 else Choice("dispenser", "Pharmacy or practice", options=options)
     ]
     if mode is _NEW:
-        return [*parts, *build_fill_groups(answers)]
+        patient, *other_groups = build_fill_groups(answers)
+        # Only the reply to a submitted form can tell that a rejected record of this fill names another patient.
+        reason = [REPLACED_PATIENT] if answers.get("_form") == "form" else []
+        return [*parts, patient, *reason, *other_groups]
     parts.append(build_reported_key_group("Record as originally reported"))
     if mode is _CORRECT:
         parts += build_correction_groups(answers)
@@ -235,7 +239,7 @@ async def _submit_fill(context: RequestContext, form: Form, mode: _Mode) -> Subm
     if values.get(_PATIENT_STATE) == ABROAD:
         values[_PATIENT_STATE] = None
     dispenser = values.pop("dispenser")
-    correction = {"is_correction": True, "patient_change": values.get(PATIENT_CHANGE.name)} if mode is _CORRECT else {}
+    correction = {"is_correction": mode is _CORRECT or None, "patient_change": values.get(PATIENT_CHANGE.name)}
     reported = {name: values.pop(REPORTED + name) for name in KEY_FIELDS if REPORTED + name in values}
     records = build_records(reported, values)
     file = write_file(dispenser, records, number=context.new_id()[:16], made_at=context.shown_at)

@@ -99,6 +99,9 @@ PATIENT_CHANGE: Final = Choice(
     },
     is_optional=True,
 )
+REPLACED_PATIENT: Final = Group(
+    "If you are changing the patient of a rejected record", replace(PATIENT_CHANGE, hints={}), is_folded=True
+)
 _CORRECTION_HINTS: Final = {
     "DSP02": "",
     "DSP17": "To remove a pickup date, enter the date filled.",
