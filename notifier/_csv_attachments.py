@@ -4,6 +4,7 @@ import csv
 import io
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import cache
 
 from notifier.mime import Attachment
 from notifier.template_variables import Fact, one_line
@@ -37,10 +38,11 @@ def _format_csv(columns: Sequence[str], rows: Sequence[Mapping[str, object]]) ->
     output = io.StringIO()
     table = csv.writer(output)
     table.writerow(columns)
-    table.writerows([_format_cell(row.get(name)) for name in columns] for row in rows)
+    format_cell = cache(_format_cell)  # Most cells repeat another.
+    table.writerows(["" if cell is None else format_cell(str(cell)) for cell in map(row.get, columns)] for row in rows)
     return output.getvalue()
 
 
-def _format_cell(value: object) -> str:
-    text = "" if value is None else one_line(str(value))
+def _format_cell(text: str) -> str:
+    text = one_line(text)
     return f"'{text}" if text.startswith(_FORMULA_PREFIXES) else text

@@ -22,6 +22,7 @@ import re
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
+from functools import cache, partial
 from typing import NamedTuple
 from urllib.parse import urlsplit
 
@@ -31,7 +32,7 @@ from messages.values.date_display import format_date
 TEXT_CHARS_MAX = 10_000
 """No notification needs a longer text, and one message could otherwise fill a mailbox."""
 ROWS_MAX = 5_000
-"""A CSV file with so many rows has about 500 kB."""
+"""A CSV file with so many rows has up to 3 MB."""
 ROWS_SHOWN = 25
 """How many rows of a long list the email itself shows. Templates know it as ``rows_shown``."""
 _UNKNOWN_NAME_CHARS_MAX = 60  # An error repeats only so much of a name that a sender made up.
@@ -69,6 +70,8 @@ class _Place(NamedTuple):
 
 def one_line(text: str) -> str:
     """Return the text on one line, without control characters and hidden ones."""
+    if text.isascii() and text.isprintable():  # Nearly every cell of a long table is.
+        return text.strip()
     return _LINE_BREAKS.sub(" ", _UNSAFE_CHARS.sub("", text)).strip()
 
 
@@ -97,13 +100,25 @@ def validate_variables(
     Raises:
         Invalid: a fact is missing, unknown or has the wrong shape. The error names it, but not its value.
     """
-    if undeclared := values.keys() - {fact.name for fact in declared}:
+    (variables,) = _convert_objects(declared, [values], portal_url, path)
+    return variables
+
+
+def _convert_objects(
+    declared: Sequence[Fact], objects: Sequence[Mapping[str, object]], portal_url: str, path: str
+) -> list[dict[str, object]]:
+    """Convert objects that have the same facts. A text that a table's column repeats is converted only once."""
+    if undeclared := set[str]().union(*objects) - {fact.name for fact in declared}:
         name = one_line(min(undeclared))[:_UNKNOWN_NAME_CHARS_MAX]
         raise _validation_error(f"{path}.{name}", "unknown_fact", "is not declared by the template")
-    return {
-        fact.name: _convert_value(values.get(fact.name), _Place(fact, f"{path}.{fact.name}", portal_url))
-        for fact in declared
-    }
+    converted: list[dict[str, object]] = [{} for _ in objects]
+    for fact in declared:
+        convert = partial(_convert_value, place=_Place(fact, f"{path}.{fact.name}", portal_url))
+        convert_text = cache(convert)
+        for values, result in zip(objects, converted, strict=True):
+            value = values.get(fact.name)
+            result[fact.name] = convert_text(value) if value is None or isinstance(value, str) else convert(value)
+    return converted
 
 
 def _convert_value(value: object, place: _Place) -> object:
@@ -152,12 +167,11 @@ def _convert_pairs(value: object, place: _Place) -> list[tuple[str, str]]:
 
 
 def _convert_rows(value: object, place: _Place) -> list[dict[str, object]]:
-    rows = []
-    for item in _require_list(value, place.path):
-        if not isinstance(item, Mapping):
-            raise _validation_error(place.path, "wrong_shape", "must be a list of objects")
-        rows.append(validate_variables(place.fact.fields, item, portal_url=place.portal_url, path=place.path))
-    return rows
+    items = _require_list(value, place.path)
+    rows = [item for item in items if isinstance(item, Mapping)]
+    if len(rows) < len(items):
+        raise _validation_error(place.path, "wrong_shape", "must be a list of objects")
+    return _convert_objects(place.fact.fields, rows, place.portal_url, place.path)
 
 
 def _convert_link(value: object, place: _Place) -> str:
