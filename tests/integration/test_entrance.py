@@ -134,7 +134,7 @@ async def test_a_kind_whose_answer_is_never_kept_gets_no_location(client):
 
 
 async def test_a_pharmacy_corrects_one_record(client: Client, site: SubprocessSite) -> None:
-    """It reads what is open, sends the one record again with the right value, and nothing is open any more."""
+    """It reads what is open, sends the one record again with the right value, and finds it among its stored records."""
     await site.start()
     good = json.loads((SAMPLES / "dispensation.record_submitted.json").read_bytes())
     bad = good | {"days_supply": 0}
@@ -147,6 +147,14 @@ async def test_a_pharmacy_corrects_one_record(client: Client, site: SubprocessSi
     assert stored.body["result"]["verdict"] == "stored"
     after = await client.send("/messages/dispensation.list_requested", question, key="q1")
     assert after.body["result"]["items"] == []
+
+    period = {"only": good["dispenser"]["dea"], "from_on": good["filled_on"], "to_on": good["filled_on"]}
+    for question, field, expected in (
+        ({"list": "faults", "only": "r1"}, "field", "days_supply"),
+        ({"list": "records", **period}, "message_id", "r2"),
+    ):
+        page = await client.send("/messages/dispensation.list_requested", json.dumps(question).encode(), key=field)
+        assert page.body["result"]["items"][0][field] == expected
 
 
 async def test_a_password_in_plain_text_is_sealed_before_it_leaves(client: Client, site: SubprocessSite) -> None:

@@ -55,6 +55,6 @@ async def test_the_reply_and_the_email_about_a_file_name_the_day(bench):
     report = await hand_in(bench, body)
     assert (report["verdict"], faults(report)) == ("zero_report", WARNED)
     assert "includes June 12, 2026" in report["faults"][0]["message"]
-    text = " ".join(build_preview(bench.written[-1]).text.split())
-    assert "Accepted with warnings" in text
-    assert "includes June 12, 2026" in text
+    email = build_preview(bench.written[-1])
+    assert email.subject.startswith("Review needed: zero report")
+    assert "includes June 12, 2026" in " ".join(email.text.split())
