@@ -4,6 +4,8 @@ from datetime import timedelta
 
 import pytest
 
+from frontends.portal.pages.dispensers._corrections import describe_report
+from messages.results import SubmissionReport
 from notifier.render import build_preview
 from tests.helpers.pharmacy_files import CREATED, dispensing, faults, file, hand_in, register
 from tests.unit.handlers.bench import HandlerBench, example_programme
@@ -22,6 +24,10 @@ async def send_later(bench, minutes, *records):
     return await hand_in(bench, file(f"L{minutes}", *records, created_at=CREATED + timedelta(minutes=minutes)))
 
 
+def show_in_portal(report):
+    return describe_report(SubmissionReport.model_validate(report))
+
+
 def still_open(report):
     return [fault["prescription"] for fault in report["faults"] if not fault.get("is_closed")]
 
@@ -37,10 +43,13 @@ async def test_corrected_records_are_marked_and_not_requested_again(bench):
     assert report["text"].startswith("3 of 4 records were rejected. 2 of them have since been corrected")
     assert ["not been accepted" in fault["message"] for fault in report["faults"]] == [True, False, False]
     assert bench.sent == []
+    assert [error.prescription for error in show_in_portal(report).errors] == ["3"]
+    assert show_in_portal(report).title != "No correction needed"
 
     await send_later(bench, 2, dispensing("3"))
     report = await hand_in(bench, body)
     assert (still_open(report), "Please" in report["text"]) == ([], False)
+    assert show_in_portal(report).title == "No correction needed"
 
 
 async def test_an_open_error_is_listed_before_a_hundred_closed_ones(bench):

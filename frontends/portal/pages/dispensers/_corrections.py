@@ -79,8 +79,11 @@ def describe_report(report: SubmissionReport) -> Outcome:
     # ``verdict`` equals ``status`` if there are records. Otherwise it is the type of submission, which hides a failure.
     is_partial = report.status != "accepted" and report.verdict in ("zero_report", "void")
     tag, tone, title = _OUTCOMES[report.status if is_partial else report.verdict]
-    errors = _group_corrections(filter(_belongs_to_error, report.faults))
-    warnings = _group_corrections(filterfalse(_belongs_to_error, report.faults))
+    faults = [fault for fault in report.faults if not fault.is_closed]
+    errors = _group_corrections(filter(_belongs_to_error, faults))
+    warnings = _group_corrections(filterfalse(_belongs_to_error, faults))
+    if len(faults) < len(report.faults) and not errors:  # The file was uploaded again after its correction.
+        tone, title = "good", "No correction needed"
     return Outcome(report, tag=tag, tone=tone, title=title, errors=errors, warnings=warnings)
 
 
