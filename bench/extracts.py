@@ -11,6 +11,7 @@ from datetime import date, timedelta
 from functools import cache
 from itertools import accumulate, count, islice
 from math import ceil
+from operator import attrgetter
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -18,6 +19,7 @@ from nicknames import NickNamer
 
 from bench.load import dea_number
 from bench.matching.people import ZIP_CODES, Record, stranger
+from handlers.patients.keys import Person
 from messages.values.identifiers import npi_is_valid
 from tests.helpers.vendor import PHARMACY, account
 
@@ -52,6 +54,12 @@ class Visit(NamedTuple):
     quantity: int
     days_supply: int
 
+    @property
+    def person(self) -> Person:
+        """The details from which the patient key is made."""
+        patient = self.patient
+        return Person(patient.last_name, patient.first_name, patient.born_on, patient.gender, patient.zip)
+
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class OldSystem:
@@ -69,6 +77,22 @@ class OldSystem:
     def list_visits(self) -> list[Visit]:
         """Return the fills, oldest first."""
         return sorted(islice(self._make_visits(), self.fills))
+
+    def sample_day(self, count: int) -> tuple[list[Visit], list[Visit]]:
+        """Return some patients' earlier fills, and their fills of the last day.
+
+        Fills are drawn instead of patients, so most patients are in a long treatment, as on a real day.
+        """
+        visits = self.list_visits()
+        identify = attrgetter("patient.street", "pharmacy")  # This is the same under each spelling.
+        drawn = {identify(visit): visit for visit in random.Random(self.seed).sample(visits, len(visits))}
+        chosen = dict(islice(drawn.items(), count))
+        earlier, today = [], []
+        for visit in visits:
+            if (last := chosen.get(identify(visit))) and visit <= last:
+                moved = visit._replace(filled_on=visit.filled_on + (self.last_on - last.filled_on))
+                (today if visit is last else earlier).append(moved)
+        return sorted(earlier), today
 
     def list_dispensers(self, sender: str) -> list[Row]:
         """Return the table of dispensers."""

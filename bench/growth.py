@@ -6,21 +6,24 @@ import time
 from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import AsyncExitStack, asynccontextmanager
+from datetime import date, timedelta
 from functools import partial
+from itertools import batched
 from pathlib import Path
 
 from bench import state
 from bench.configuration import AUDIT_KEYS, read_programme
+from bench.extracts import OldSystem, Visit
 from bench.figures import Row, Size
-from bench.histories import DOCTORS, Load, SearchedSite, build_criteria, new_site
+from bench.histories import DOCTORS, Load, SearchedSite, new_site
 from bench.installation import require_journal_used
-from bench.load import FILE_KIND, dea_number
+from bench.load import FILE_KIND
 from bench.stage import Stage
 from handlers.program.policy import Policy
 from messages.envelope import ASAP, Envelope
+from messages.history import Criteria
 from store.contract import is_postgres
 from tests.helpers.databases import change, rows
-from tests.helpers.people import open_account
 from tests.helpers.postgres import own_database, postgres_server
 from workers.client import Publisher
 from workers.consumer.attempt import Attempt
@@ -31,7 +34,9 @@ from workers.settings import load_settings
 from workers.startup.process import build_processor
 
 _FILE_RECORDS, _FILES = 5_000, 2
-_DAY_FILE_RECORDS, _WARM_UP_FILLS, _REQUESTS_AT_ONCE = 500, 50, 8
+_DAY_FILE_RECORDS, _REQUESTS_AT_ONCE = 500, 8
+_FILLS_TO_DRAW_FROM = 100
+"""For each fill of the day. With fewer, the long treatments would run out."""
 _JOURNAL_SECONDS = 300
 _LOADS = (Load(5, 5), Load(10, 10), Load(20, 20), Load(5, 500))
 """A state has about one record for each report. The last load is a backlog of files."""
@@ -109,26 +114,24 @@ async def _compare_sizes(stage: Stage, server: str | None, size: Size) -> list[R
 
 
 async def _measure_day(site: SearchedSite, stored_fills: int, day_fills: int) -> dict[str, float]:
-    """Store a year, and then play a day on which a prescriber requests a patient report for each fill."""
+    """Store a year, and then play a day on which a prescriber requests a patient report for each fill.
+
+    That day's patients have up to five years of history, and some have a second spelling or a relative.
+    """
     empty_bytes = await _settle_and_count_bytes(site)
     await site.grow(stored_fills // state.FILLS_PER_PERSON, is_reviewed=True)
     record_bytes = await _settle_and_count_bytes(site) - empty_bytes
     async with site.loading() as store:
         await state.add_requests(store, range(site.people), now().date())
-    warm_up = state.visits_of_a_day(0, _WARM_UP_FILLS, site.people)
-    visits = state.visits_of_a_day(1, day_fills, site.people)
-    accounts = await _open_accounts(site, {prescriber for _, prescriber in visits})
-    await _settle_and_count_bytes(site)
-    await _store_files(site, _write_files(site, warm_up))
-    await _project(site)
+    visits = await _store_histories(site, day_fills)
 
     async with site.running("worker") as portal:
         bytes_before = await _settle_and_count_bytes(site)
-        await _request_reports(site, portal, [(no, accounts[prescriber]) for no, prescriber in visits])
+        await _request_reports(portal, visits)
         await _wait_for_journal(site)
         request_bytes = await _settle_and_count_bytes(site) - bytes_before
         storing_seconds = await _time_cpu(site, _store_files(site, _write_files(site, visits)))
-        projection_seconds = await _time_cpu(site, _project(site))
+        projection_seconds = await _time_cpu(site, _project(site, finds_duplicates=True))
         await require_journal_used(site.store)
     return {
         "records stored per CPU second": day_fills / storing_seconds,
@@ -138,32 +141,40 @@ async def _measure_day(site: SearchedSite, stored_fills: int, day_fills: int) ->
     }
 
 
-async def _open_accounts(site: SearchedSite, dea_numbers: set[str]) -> dict[str, str]:
-    """Return the account of each of these prescribers, so that their requests count as reviews."""
-    accounts = {dea_number(number): f"D{number}" for number in range(DOCTORS)}
-    for dea in sorted(dea_numbers - accounts.keys()):
-        await open_account(site.store, dea, dea=dea)
-        accounts[dea] = dea
-    return accounts
+async def _store_histories(site: SearchedSite, day_fills: int) -> list[Visit]:
+    """Store and project the earlier fills and reviews of a day's patients. Return that day's fills."""
+    old_system = OldSystem(
+        fills=day_fills * _FILLS_TO_DRAW_FROM,
+        ndcs=state.NDCS,
+        last_on=now().date() - timedelta(days=1),
+        prescribers=DOCTORS,
+    )
+    earlier, visits = old_system.sample_day(day_fills)
+    await site.store.write(partial(state.add_past_reviews, visits=earlier, now=now()))
+    await _store_files(site, _write_files(site, earlier))
+    await _settle_and_count_bytes(site)
+    await _project(site, finds_duplicates=True)
+    return visits
 
 
-async def _request_reports(site: SearchedSite, portal: Publisher, requests: Sequence[tuple[int, str]]) -> None:
-    """Request a report for each person and account."""
-    waiting = iter(requests)
+async def _request_reports(portal: Publisher, visits: Sequence[Visit]) -> None:
+    """Let the prescriber of each fill search for its patient."""
+    waiting = iter(visits)
 
     async def ask_on() -> None:
-        for no, account_id in waiting:
-            answer = await HistoryClient(portal, account_id).request(build_criteria(no))
-            assert answer.report is not None or no >= site.people, answer.outcome
+        for visit in waiting:
+            who = visit.patient
+            born_on = date.fromisoformat(who.born_on)
+            criteria = Criteria(last_name=who.last_name, first_name=who.first_name, date_of_birth=born_on)
+            answer = await HistoryClient(portal, f"D{visit.prescriber}").request(criteria)
+            assert answer.outcome in ("complete", "choose", "no-data"), answer.outcome
 
     await asyncio.gather(*(ask_on() for _ in range(_REQUESTS_AT_ONCE)))
 
 
-def _write_files(site: SearchedSite, visits: Sequence[tuple[int, str]]) -> dict[int, bytes]:
-    files = {next(site.files): start for start in range(0, len(visits), _DAY_FILE_RECORDS)}
-    return {
-        file: state.write_file(file, visits[start : start + _DAY_FILE_RECORDS], now()) for file, start in files.items()
-    }
+def _write_files(site: SearchedSite, visits: Sequence[Visit]) -> dict[int, bytes]:
+    files = {next(site.files): batch for batch in batched(visits, _DAY_FILE_RECORDS, strict=False)}
+    return {file: state.write_visits(file, batch, now()) for file, batch in files.items()}
 
 
 async def _settle_and_count_bytes(site: SearchedSite) -> int:
@@ -213,9 +224,9 @@ async def _measure_loads(stage: Stage, server: str | None, size: Size) -> list[R
     return found
 
 
-async def _project(site: SearchedSite) -> None:
+async def _project(site: SearchedSite, *, finds_duplicates: bool = False) -> None:
     await use_patient_secret(site.store)  # Each store has its own.
-    await site.project()
+    await site.project(finds_duplicates=finds_duplicates)
 
 
 async def _time_cpu(site: SearchedSite, work: Awaitable[None]) -> float:

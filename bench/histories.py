@@ -93,14 +93,16 @@ class SearchedSite:
                 await change(store, f"PRAGMA {setting}")
             yield store
 
-    async def project(self) -> None:
-        """Run the projection in this process until everything is counted."""
+    async def project(self, *, finds_duplicates: bool = False) -> None:
+        """Run the projection in this process until everything is counted, and optionally compared for duplicates."""
         projection = TreatmentsProjection(
             self.store, ProgramSettings(self.policy, Vault({}), ()), now, "bench", lease_seconds=1
         )
         while not await projection.is_done():
             if not await projection.run_once():
                 await asyncio.sleep(0.1)
+        while finds_duplicates and await projection.run_once():
+            pass
 
     @asynccontextmanager
     async def running(self, *commands: str) -> AsyncIterator[Publisher]:

@@ -5,11 +5,13 @@ SQL statements write the older fills, because workers would need hours. The rule
 
 import asyncio
 import random
+from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import date, datetime, timedelta
 from itertools import islice
 from typing import Final
 
+from bench.extracts import Visit
 from bench.load import FIRST_NDC, dea_number, made_at
 from handlers.patients.keys import Person, patient_key
 from handlers.patients.names import encode_name_sounds, encode_sound
@@ -41,6 +43,7 @@ _DRUGS: Final = tuple(
         start=int(FIRST_NDC),
     )
 )
+NDCS: Final = tuple(drug.ndc for drug in _DRUGS)
 _TABLES: Final = {
     "made_people": "no BIGINT, pattern BIGINT, patient_key TEXT, last_name TEXT, first_name TEXT, born_on TEXT, gender TEXT, "
     "zip TEXT, sounds TEXT, last_sound TEXT, doctors TEXT, pharmacy TEXT, ndc TEXT",
@@ -117,16 +120,6 @@ def _visits(file: int, records: int, people: int) -> list[tuple[int, str]]:
     return [(no, _prescriber(no, chance.randrange(2))) for no in chance.choices(range(people), k=records)]
 
 
-def visits_of_a_day(day: int, records: int, people: int) -> list[tuple[int, str]]:
-    """Return the person and the prescriber of each of a day's fills. Four in five are for one of the stored ``people``."""
-    chance = random.Random(day)
-    new_count = records // 5
-    first_new = people + day * PEOPLE
-    persons = [*chance.sample(range(people), records - new_count), *range(first_new, first_new + new_count)]
-    chance.shuffle(persons)
-    return [(no, _prescriber(no, chance.randrange(2))) for no in persons]
-
-
 def patients_of(file: int, records: int) -> list[int]:
     """Return the persons of the first records in a file of the whole state."""
     return [no for no, _ in _visits(file, records, PEOPLE)]
@@ -144,24 +137,56 @@ def write_high_dose(file: int, prescriber: str, now: datetime) -> bytes:
 
 def write_file(file: int, visits: Iterable[tuple[int, str]], now: datetime, **fields: str) -> bytes:
     """Return a pharmacy's file of yesterday, with a fill for each person and prescriber. All have the given ASAP ``fields``."""
-    made = made_at(now)
-    day = f"{made - timedelta(days=1):%Y%m%d}"
-    pharmacy = {"PHA01": "1234567893", "PHA03": dea_number(file % _PHARMACIES), "PHA04": "EXAMPLE PHARMACY"}
-    fixed = {
-        "PAT14": "Hartford", "PAT15": "CT", "PAT20": "01", "DSP01": "00", "DSP03": day, "DSP04": "2", "DSP05": day,
-        "DSP06": "00", "DSP07": "01", "DSP09": "30", "DSP11": "01", "DSP12": "05", "DSP13": "00", "DSP16": "04",
+    yesterday, found = made_at(now).date() - timedelta(days=1), []
+    for place, (no, prescriber) in enumerate(visits):
+        own = {
+            "PAT12": f"{no} Example Street", "DSP02": f"RX{file}-{place}", "DSP08": NDCS[no % len(NDCS)], "DSP09": "30",
+            "DSP10": ("7", "15", "30", "30")[place % 4], "PRE02": prescriber,
+        }  # fmt: skip
+        found.append(_describe_fill(person(no), yesterday, own | fields))
+    return write_transaction("4.2B", f"STATE-{file}", made_at(now), [(_describe_pharmacy(file % _PHARMACIES), found)])
+
+
+def write_visits(file: int, visits: Iterable[Visit], now: datetime) -> bytes:
+    """Return a chain's file with these fills."""
+    by_pharmacy = defaultdict(list)
+    for visit in visits:
+        patient = visit.patient
+        own = {
+            "PAT09": patient.middle_name, "PAT12": patient.street, "PAT17": patient.phone, "DSP02": f"RX{visit.number}",
+            "DSP08": visit.ndc, "DSP09": str(visit.quantity), "DSP10": str(visit.days_supply),
+            "PRE02": dea_number(visit.prescriber), "PRE01": "",
+        }  # fmt: skip
+        by_pharmacy[visit.pharmacy].append(_describe_fill(visit.person, visit.filled_on, own))
+    pharmacies = [(_describe_pharmacy(number), found) for number, found in by_pharmacy.items()]
+    return write_transaction("4.2B", f"STATE-{file}", made_at(now), pharmacies)
+
+
+def _describe_pharmacy(number: int) -> dict[str, str]:
+    return {"PHA01": "1234567893", "PHA03": dea_number(number), "PHA04": "EXAMPLE PHARMACY"}
+
+
+def _describe_fill(who: Person, filled_on: date, fields: dict[str, str]) -> Dispensing:
+    day = f"{filled_on:%Y%m%d}"
+    common = {
+        "PAT07": who.last_name, "PAT08": who.first_name, "PAT14": "Hartford", "PAT15": "CT", "PAT16": who.zip,
+        "PAT18": who.born_on.replace("-", ""), "PAT19": who.gender, "PAT20": "01", "DSP01": "00", "DSP03": day, "DSP04": "2",
+        "DSP05": day, "DSP06": "00", "DSP07": "01", "DSP11": "01", "DSP12": "05", "DSP13": "00", "DSP16": "04",
         "DSP17": day, "PRE01": "1234567893", "PRE05": "Birch", "PRE06": "Kim", "AIR06": "01",
     }  # fmt: skip
-    found = []
-    for place, (no, prescriber) in enumerate(visits):
-        who = person(no)
-        own = {
-            "PAT07": who.last_name, "PAT08": who.first_name, "PAT12": f"{no} Example Street", "PAT16": who.zip,
-            "PAT18": who.born_on.replace("-", ""), "PAT19": who.gender, "DSP02": f"RX{file}-{place}",
-            "DSP08": _DRUGS[no % len(_DRUGS)].ndc, "DSP10": ("7", "15", "30", "30")[place % 4], "PRE02": prescriber,
-        }  # fmt: skip
-        found.append(Dispensing(fixed | own | fields))
-    return write_transaction("4.2B", f"STATE-{file}", made, [(pharmacy, found)])
+    return Dispensing(common | fields)
+
+
+async def add_past_reviews(tx: Transaction, visits: Iterable[Visit], now: datetime) -> None:
+    """Store a review on the day of each fill."""
+    envelope = Envelope("past-reviews", "review.recorded", "bench", b"")
+    seq = (await inbox.claim_all(tx, [envelope], now))[envelope.key]
+    for visit in visits:
+        account_id = f"D{visit.prescriber}"
+        await reviews.insert(
+            tx, patient_key(visit.person), part="", reviewer_id=account_id, prescriber_id=account_id,
+            numbers=Numbers(dea_number(visit.prescriber)), reviewed_on=visit.filled_on, reviewed_at=now, seq=seq,
+        )  # fmt: skip
 
 
 async def add_reviews(tx: Transaction, file: int, records: int, now: datetime, people: int) -> None:
