@@ -264,7 +264,8 @@ def _courses(today: date, *, is_reviewed: bool) -> Iterator[Sequence[Value]]:
             ]
             review_days = _days(pattern, doctor, today) if is_reviewed else ()
             for course in join_courses([build_course("", record, "II", policy) for record in records]):
-                yield pattern, doctor, *apply_reviews(course, review_days, policy)[2:]
+                reviewed = apply_reviews(course, review_days, policy)
+                yield pattern, doctor, *reviewed[2:-1]  # without the patient, the prescriber and the person
 
 
 def _person_row(no: int) -> Sequence[Value]:
