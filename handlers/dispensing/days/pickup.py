@@ -10,11 +10,8 @@ from datetime import date, timedelta
 from statistics import median
 from typing import Final
 
-from handlers.dispensing.checks.record_dates import read_dispensed_on
-from handlers.patients.originals import read_original
-from store.contract import Row, Transaction
-from store.dispensing import pharmacy_numbers, reported_days
-from store.dispensing.dispensers import Dispenser
+from store.contract import Transaction
+from store.dispensing import reported_days
 from store.dispensing.reported_days import DayVolume
 
 BUSY_FILLS_MIN: Final = 10
@@ -29,8 +26,6 @@ _SAME_DAY_SALES_MIN: Final = 4
 _WEEKDAYS_MIN: Final = 4
 """Fewer days do not show what is usual."""
 _COMPARED: Final = timedelta(weeks=4)
-_PICKUP_DELAY_MAX: Final = timedelta(days=90)
-"""No pharmacy holds a filled prescription for longer than this."""
 
 
 async def select_days_that_need_a_sale(tx: Transaction, days: Collection[tuple[str, date]]) -> set[tuple[str, date]]:
@@ -60,17 +55,3 @@ def needs_a_sale(day: date, volumes: Mapping[date, DayVolume]) -> bool:
         if other.weekday() == day.weekday() and volume.sales is not None
     ]
     return bool(sales) and median(sales) >= _SAME_DAY_SALES_MIN
-
-
-async def has_sale(tx: Transaction, dispenser: Dispenser, day: date) -> bool:
-    """Return whether an active record was sold on a day."""
-    first_day = day - _PICKUP_DELAY_MAX
-    for number in await pharmacy_numbers.list_record_numbers(tx, dispenser):
-        if day in map(read_day_sold, await reported_days.load_active_records(tx, number, first_day, day)):
-            return True
-    return False
-
-
-def read_day_sold(record: Row) -> date:
-    """Return a stored record's date sold, or else its date filled."""
-    return date.fromisoformat(read_dispensed_on(read_original(record["original"]), record["filled_on"]))

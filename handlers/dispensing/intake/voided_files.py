@@ -6,14 +6,19 @@ days are as unknown as those of a lost file.
 
 from collections import Counter, defaultdict
 from collections.abc import Sequence
-from datetime import date
+from datetime import date, timedelta
+from typing import Final
 
 from handlers.context import AnyContext
+from handlers.dispensing.checks.record_dates import read_dispensed_on
 from handlers.dispensing.days.gaps import restore_gaps, resume_exemptions, retreat_to_last_reported_day
-from handlers.dispensing.days.pickup import has_sale, read_day_sold
+from handlers.patients.originals import read_original
 from store.contract import Row, Transaction
 from store.dispensing import pharmacy_numbers, reported_days
 from store.dispensing.dispensers import Dispenser
+
+_PICKUP_DELAY_MAX: Final = timedelta(days=90)
+"""No pharmacy holds a filled prescription for longer than this."""
 
 
 async def take_back_days(context: AnyContext, void_seq: int) -> None:
@@ -37,7 +42,7 @@ async def take_back_days(context: AnyContext, void_seq: int) -> None:
 async def _subtract_records(tx: Transaction, dispenser: Dispenser, records: Sequence[Row]) -> set[date]:
     """Subtract voided records from the days on which they were filled and sold. Return the days that have none left."""
     fills = Counter(date.fromisoformat(record["filled_on"]) for record in records)
-    sales = Counter(map(read_day_sold, records))
+    sales = Counter(map(_read_day_sold, records))
     emptied_days = set()
     for day in sorted(fills.keys() | sales.keys()):
         left = await reported_days.subtract(tx, dispenser.dispenser, day, fills=fills[day], sales=sales[day])
@@ -48,3 +53,16 @@ async def _subtract_records(tx: Transaction, dispenser: Dispenser, records: Sequ
             await reported_days.set_unreported(tx, dispenser.dispenser, day)
             emptied_days.add(day)
     return emptied_days
+
+
+async def has_sale(tx: Transaction, dispenser: Dispenser, day: date) -> bool:
+    """Return whether an active record was sold on a day."""
+    first_day = day - _PICKUP_DELAY_MAX
+    for number in await pharmacy_numbers.list_record_numbers(tx, dispenser):
+        if day in map(_read_day_sold, await reported_days.load_active_records(tx, number, first_day, day)):
+            return True
+    return False
+
+
+def _read_day_sold(record: Row) -> date:
+    return date.fromisoformat(read_dispensed_on(read_original(record["original"]), record["filled_on"]))

@@ -7,10 +7,10 @@ from zlib import crc32
 from handlers.context import HandlerContext
 from handlers.dispensing.checks.parsing import ParsedSubmission, build_check_rules
 from handlers.dispensing.days.coverage import find_missing_periods
-from handlers.dispensing.days.pickup import has_sale
 from handlers.dispensing.days.zero_days import find_zero_days
 from handlers.dispensing.intake.contacts import load_own_pharmacies, refuse_other_pharmacies
 from handlers.dispensing.intake.submissions import defer_until_registered, store_submission
+from handlers.dispensing.intake.voided_files import has_sale
 from handlers.outcomes import Done, Refuse
 from handlers.program.dates import clip_periods, describe_periods
 from handlers.registry import handles
