@@ -195,9 +195,9 @@ async def test_a_temporary_closure_that_may_have_a_wrong_date_must_be_confirmed(
     await browser.open(f"/admin/pharmacies/{own.dea}/exempt")
     await browser.press("Save exemption", {"Reason": "Temporarily closed"} | dates)
     if question:
-        assert question in (await browser.press("Save exemption")).error_at("The dates are correct")
+        assert question in (await browser.press("Save exemption")).error_at("Confirm these dates")
         assert portal.counted.number("SELECT count(*) FROM dispenser_exemptions") == 0
-        await browser.press("Save exemption", {"The dates are correct": True})
+        await browser.press("Save exemption", {"Confirm these dates": True})
     assert "The exemption has been saved." in browser.text
 
 
@@ -209,7 +209,7 @@ async def test_a_new_dea_number_asks_whether_the_exemption_stays(portal, admin, 
     )
     buyer = replace(own, dea=made_up().form["dea_number"])
     await (await browser.open(f"/admin/pharmacies/{own.dea}/change")).press("Save changes", {"DEA number": buyer.dea})
-    await browser.press("Save changes", {"Submitter “test”": "Keep", "The DEA number has changed. Does": choice})
+    await browser.press("Save changes", {"Submitter “test”": "Keep", "Current exemption": choice})
     await submit(portal, buyer, buyer.record("1"))
     assert await rows(portal.store, "SELECT marks FROM dispensations") == [(marks,)]
 

@@ -153,12 +153,21 @@ async def test_an_administrator_dismisses_an_error_and_enters_a_sale_and_a_closu
     await press(page, "Dismiss errors")
     await expect(page.get_by_text("The errors have been dismissed.", exact=True)).to_be_visible()
 
+    await page.goto(f"/admin/pharmacies/{own.dea}/exempt")
+    dates = {"Start date": site.today - timedelta(days=30), "End date": site.today + timedelta(days=7)}
+    await fill(page, {"Reason": "Temporarily closed"} | dates)
+    await press(page, "Save exemption")
+    await check(page)
+    await fill(page, {"Confirm these dates": True})
+    await press(page, "Save exemption")
+
     await page.goto(f"/admin/pharmacies/{own.dea}/change")
     await fill(page, {"DEA number": made_up().form["dea_number"]})
     await press(page, "Save changes")
     await check(page)
     for question in await page.get_by_role("group", name="Submitter “").all():
         await question.get_by_label("Remove").check()
+    await page.get_by_label("End: it was the seller’s").check()
     await press(page, "Save changes")
     await expect(page.locator("main")).to_contain_text("Your changes have been saved")
     await expect(page.locator("main")).not_to_contain_text("sellers-vendor")

@@ -176,13 +176,13 @@ _WAS_MISTAKE_FIELD: Final = Checkbox(
 
 _SELLERS_EXEMPTION_FIELD: Final = Choice(
     "exemption_choice",
-    "The DEA number has changed. Does the exemption or temporary closure still apply?",
+    "Current exemption or temporary closure",
     options={
         "keep": "Keep: it still applies",
         "end": "End: it was the seller’s, and the buyer must report starting today",
     },
     is_sent=False,
-    errors={"missing": "Select whether to keep the exemption."},
+    errors={"missing": "The DEA number has changed. Select whether to keep the exemption."},
 )
 
 
@@ -479,9 +479,7 @@ def _ask_about_closure(context: RequestContext, pharmacy: ListedDispenser, reaso
     """Return the form again, with a confirmation of dates that may have the wrong year."""
     error = f"{reason} Change the dates, or confirm that they are correct."
     hint = "Missing days between these dates will no longer be shown, and their reminders will stop."
-    confirmation = Checkbox(
-        "is_confirmed", "The dates are correct", hint=hint, is_sent=False, errors={"missing": error}
-    )
+    confirmation = Checkbox("is_confirmed", "Confirm these dates", hint=hint, is_sent=False, errors={"missing": error})
     context.forms.clear()  # Otherwise the page would also list the first form's errors.
     return _build_exemption_form(context, pharmacy, confirmation)
 
