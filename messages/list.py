@@ -237,7 +237,8 @@ class RaisedAlert(Shown):
 
     With ``is_doubtful``, this is true only if other records that probably belong to this patient are counted too. With
     ``has_doubted_fill``, it is true only if a questionable quantity is correct, if an implausible days' supply is really a month,
-    or if a possible duplicate is really a second fill. The patient report then shows the result as undetermined.
+    if a possible duplicate is really a second fill, or if a fill that may be an animal's is the patient's. The patient report
+    then shows the result as undetermined.
 
     ``is_viewed`` means that the prescriber or a delegate has opened a current report since the latest notification.
     """

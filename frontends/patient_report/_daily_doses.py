@@ -8,6 +8,7 @@ from itertools import groupby
 from frontends.patient_report.fills import (
     has_unknown_mme,
     latest_possible_end,
+    may_be_animal,
 )
 from frontends.patient_report.repeats import find_repeat_numbers, select_counted_fills
 from frontends.patient_report.timeline import DAY, Scale
@@ -59,7 +60,8 @@ def _sum_daily_mme(day: date, fills: Sequence[Fill], repeats: Collection[int]) -
     possible = select_counted_fills(fills, repeats)
     lasting = [fill for fill in fills if day <= fill.ends_on]
     in_use = possible if len(lasting) == len(fills) else select_counted_fills(lasting, repeats)
-    return round(sum(fill.mme_per_day or 0.0 for fill in in_use), 1), any(map(has_unknown_mme, possible))
+    known_mme = sum(fill.mme_per_day or 0.0 for fill in in_use if not may_be_animal(fill))
+    return round(known_mme, 1), any(has_unknown_mme(fill) or may_be_animal(fill) for fill in possible)
 
 
 def _list_days(first: date, last: date) -> list[date]:

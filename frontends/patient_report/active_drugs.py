@@ -15,6 +15,7 @@ from frontends.patient_report.fills import (
     has_unknown_mme,
     is_superseded,
     is_treatment_methadone,
+    may_be_animal,
 )
 from frontends.patient_report.repeats import select_counted_fills
 from frontends.patient_report.rows import Row
@@ -123,7 +124,7 @@ def _find_uncounted_numbers(fills: Sequence[Fill], repeat_numbers: Set[int]) -> 
 def _product_key(fill: Fill) -> _Product:
     """Return a key that is equal for fills of one product. Unknown drugs and compounds differ only by drug code (NDC)."""
     ndc = fill.ndc if fill.is_unknown or fill.is_compound else ""
-    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment_methadone(fill)
+    return fill.drug, fill.strength, fill.form, fill.route, ndc, is_treatment_methadone(fill), may_be_animal(fill)
 
 
 def _take_consecutive_refills(fill: Fill, future_rows: list[Row]) -> list[Row]:

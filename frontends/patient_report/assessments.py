@@ -6,7 +6,7 @@ high daily dose in morphine milligram equivalents (MME). An ``Assessment`` is th
 is only a lower bound, so only a complete assessment may say "no" or give a maximum (rule 93).
 """
 
-from frontends.patient_report.fills import is_treatment_methadone
+from frontends.patient_report.fills import is_treatment_methadone, may_be_animal
 from frontends.patient_report.wording import count, format_number
 from messages.history_report import Assessment, Fill, HistoryReport, Thresholds
 
@@ -17,11 +17,14 @@ def describe_not_reached(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that is known not to be reached."""
     if report.thresholds is None:
         return []
-    return [
+    sentences = [
         _describe_upper_bound(assessment, report, report.thresholds)
         for assessment in reversed(report.assessments or ())
         if assessment.result == "not_reached" and assessment.is_complete
     ]
+    if sentences and any(map(may_be_animal, report.fills)):
+        sentences.append("This leaves out what may be an animal's, which would not reach these thresholds either.")
+    return sentences
 
 
 def describe_undetermined(report: HistoryReport) -> list[str]:

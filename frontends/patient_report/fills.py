@@ -30,6 +30,7 @@ _FLAG_TEXTS: Final = {
     "days_supply_unknown": "days' supply unknown",
     "days_supply_doubted": "questionable days' supply",
     "quantity_doubted": "questionable quantity",
+    "possible_animal": "may be an animal's, not counted",
 }
 _REPORTING_FLAGS: Final = ("late", "not_reportable", "exempt")
 _PLAIN_ROUTES: Final = ("", "oral")
@@ -124,6 +125,11 @@ def list_unmatched(report: HistoryReport) -> list[Fill]:
 def is_superseded(fill: Fill) -> bool:
     """Return whether a revision, which usually has another quantity, counts instead of this record."""
     return "superseded" in fill.marks
+
+
+def may_be_animal(fill: Fill) -> bool:
+    """Return whether a person's fill may be an animal's, so that it counts toward no total."""
+    return "possible_animal" in fill.marks
 
 
 def describe_product_type(fill: Fill) -> str:

@@ -6,6 +6,7 @@ from dataclasses import dataclass
 from frontends.patient_report._daily_doses import DayRange
 from frontends.patient_report.fills import (
     is_superseded,
+    may_be_animal,
     name_animals,
     remarks,
 )
@@ -57,7 +58,7 @@ def _build_note(fill: Fill, report: HistoryReport, overlaps: Sequence[DayRange])
     notes = list(remarks(fill, report))
     if high_doses and max(high_doses) != fill.mme_per_day:
         notes.append(f"contributes to a total of {format_number(max(high_doses))} MME/day")
-    can_overlap = fill.drug_class in ("opioid", "benzodiazepine") and not is_superseded(fill)
+    can_overlap = fill.drug_class in ("opioid", "benzodiazepine") and not (is_superseded(fill) or may_be_animal(fill))
     if can_overlap and any(fill.starts_on <= run.last and run.first <= fill.ends_on for run in overlaps):
         notes.append("opioid/benzodiazepine overlap")
     if fill.payment == "Private pay":

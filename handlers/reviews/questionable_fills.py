@@ -1,8 +1,8 @@
-"""Find the opioid fills whose records may hide a higher dose, and calculate that dose (rule 29).
+"""Find the fills whose records may hide a higher dose, and calculate that dose (rule 29).
 
-A supply is questionable if its quantity is excessive or in the wrong unit, if its days' supply is implausibly long, or if it
-was taken for a duplicate report but may be a second fill. A patient report says "unable to determine" for such fills. A
-prescriber who opens no report gets an alert that gives the reason.
+A supply is questionable if its quantity is excessive or in the wrong unit, if its days' supply is implausibly long, if it
+was taken for a duplicate report but may be a second fill, or if it may be an animal's. A patient report says "unable to
+determine" for such fills. A prescriber who opens no report gets an alert that gives the reason.
 """
 
 from collections.abc import Collection
@@ -21,12 +21,12 @@ _CORRECTED_DAYS_MAX: Final = 3
 
 
 def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Supply]:
-    """Return each questionable opioid supply in its worst case, under its original key."""
+    """Return each questionable supply in its worst case, under its original key."""
     opioids = sorted((supply for supply in supplies if supply.holds("opioid")), key=attrgetter("received_on"))
     flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
-    worst_cases = {}
+    worst_cases = {supply.key: supply.as_persons() for supply in supplies if supply.may_be_animal}
     for supply in opioids:
-        worst_case = _concentrate_dose(_take_quantity_literally(supply))
+        worst_case = _concentrate_dose(_take_quantity_literally(supply.as_persons()))
         record = flagged_by_key[supply.key]
         # ``same_as`` is the key of the record that counts instead.
         if record.is_repeat and record.same_as and _may_be_another_fill(record, flagged_by_key[record.same_as]):
@@ -59,6 +59,8 @@ def _concentrate_dose(supply: Supply) -> Supply:
 
 def _may_be_another_fill(repeat: Supply, counted: Supply) -> bool:
     """Return whether a whole supply came again. A correction has nearly the same date, and a partial fill has its own days."""
+    if repeat.version.may_have_begun_as_new or counted.version.may_have_begun_as_new:
+        return not repeat.is_superseded
     return repeat.days == counted.days and abs((repeat.filled_on - counted.filled_on).days) > _CORRECTED_DAYS_MAX
 
 

@@ -63,7 +63,11 @@ def adjust_for_refills(supplies: Iterable[Supply], *, counts_repeats: bool = Fal
     if not counts_repeats:
         received = flag_repeats(received)
     distinct_fills = [*_estimate_questionable_days(supply for supply in received if not supply.is_repeat)]
-    placed = _Timeline(distinct_fills).place_all()
+    # A fill that may be an animal's must not defer or shorten the person's own.
+    placed = _Timeline([supply for supply in distinct_fills if not supply.may_be_animal]).place_all()
+    if len(placed) < len(distinct_fills):
+        placed += _Timeline([supply for supply in distinct_fills if supply.may_be_animal]).place_all()
+        placed.sort(key=_received_order)
     repeats = [supply for supply in received if supply.is_repeat]
     if not repeats:
         return placed

@@ -37,12 +37,14 @@ class RecordVersion(NamedTuple):
         is_revision: Whether it was sent as a revision, and not as a new record.
         is_first: Whether its key had no earlier version. This orders the records of one transaction.
         is_unmatched: Whether its fill began as a revision, which may have corrected the number of another fill.
+        may_have_begun_as_new: Whether a rejected record of unknown status came before that revision.
     """
 
     reported_at: str = ""
     is_revision: bool = False
     is_first: bool = True
     is_unmatched: bool = False
+    may_have_begun_as_new: bool = False
 
     @property
     def order(self) -> tuple[str, bool, bool]:

@@ -6,6 +6,8 @@ from frontends.patient_report.page import report_page, report_summary
 from messages.dispensation import DispensationFileSubmitted
 from messages.history import Animal
 from tests.clinical import products as p
+from tests.clinical.reading import MME, OVERLAP, assessed, cautions, says, supplies
+from tests.helpers.databases import rows
 from tests.helpers.fill_extracts import asap, fill
 from tests.helpers.people import PRESCRIBER, open_account
 
@@ -19,6 +21,49 @@ async def test_a_veterinarians_prescription_for_a_person_must_be_verified(clinic
     await clinic.fill(p.OXYCODONE_5, 30, 10, -2, prescriber=1, patient={"species": species})
     assert ("is a veterinarian" in str(clinic.last_answer)) == (role == "Veterinarian")
     assert ("Verify patient" in report_summary(await clinic.report())) == (role == "Veterinarian")
+
+
+async def fill_for_veterinarian(clinic, *fill):
+    await open_account(clinic.office.store, f"colleague{clinic.no}", role="Veterinarian", dea=clinic._dea(1))
+    await clinic.fill(*fill, prescriber=1)
+
+
+async def read_alerts(clinic):
+    """Return the rule of each alert to the owner's doctor, and whether it is uncertain."""
+    query = f"SELECT rule, has_doubted_fill FROM clinical_alerts WHERE prescriber = '{clinic._dea(0)}'"
+    return {(rule, bool(is_uncertain)) for rule, is_uncertain in await rows(clinic.office.store, query)}
+
+
+@pytest.mark.parametrize(
+    ("own_tablets", "animals_tablets", "result", "alerts"),
+    [(1, 1, "not_reached", set()), (1, 5, "cannot_tell", {(MME, True)}), (6, 1, "reached", {(MME, False)})],
+)
+async def test_a_veterinarians_fill_gives_the_owner_no_definite_dose(
+    clinic, own_tablets, animals_tablets, result, alerts
+):
+    """Each tablet a day is 10 mg x 1.5 = 15 MME."""
+    await clinic.fill(p.OXYCODONE_10, own_tablets * 30, 30, -5)
+    await fill_for_veterinarian(clinic, p.OXYCODONE_10, animals_tablets * 15, 15, -2)
+    report = await clinic.report()
+    assert assessed(report, MME) == (result, own_tablets * 15)
+    assert (report.summary.active_mme, report.summary.mme_is_complete) == (own_tablets * 15, False)
+    assert (cautions(report), await read_alerts(clinic)) == ({"possible_animal"}, alerts)
+    assert not says(report, rf"\b{(own_tablets + animals_tablets) * 15} MME")
+
+
+async def test_a_veterinarians_fill_gives_the_owner_no_definite_overlap(clinic):
+    await clinic.fill(p.OXYCODONE_10, 30, 30, -5)
+    await fill_for_veterinarian(clinic, p.CLONAZEPAM_1, 30, 30, -2)
+    report = await clinic.report()
+    assert (assessed(report, OVERLAP), report.summary.mme_is_complete) == (("cannot_tell", 0), True)
+    assert await read_alerts(clinic) == {(OVERLAP, True)}
+
+
+async def test_a_veterinarians_fill_does_not_defer_the_owners(clinic):
+    await fill_for_veterinarian(clinic, p.OXYCODONE_10, 180, 30, -28)
+    await clinic.fill(p.OXYCODONE_10, 180, 30, 0)
+    report = await clinic.report()
+    assert (supplies(report), report.summary.active_mme) == ([(-28, 1), (0, 29)], 90)
 
 
 async def test_each_fill_names_its_animal(clinic):

@@ -13,6 +13,7 @@ from typing import Protocol
 
 from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
+from handlers.program.roles import Roles
 from store.contract import Conflict, Store, Transaction
 from store.engines.server import require_server
 from store.reviews import projection_progress
@@ -46,6 +47,11 @@ class ProjectionStore:
     _leased_until: datetime | None = None
     _version: int = 0
     """The number of writes to the projection that this process knows of, for optimistic locking."""
+
+    @property
+    def roles(self) -> Roles:
+        """Return the site's roles."""
+        return self._settings.programme.roles
 
     @property
     def policy(self) -> Policy:

@@ -87,7 +87,9 @@ class StalePatients:
     async def _recompute(self, marks: Sequence[RecountMark]) -> None:
         if not marks:
             return
-        results = await self.db.read(lambda tx: recount_patients(tx, marks, self.db.policy, self.db.today()))
+        results = await self.db.read(
+            lambda tx: recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today())
+        )
 
         async def write_results(tx: Transaction) -> None:
             await merge_checks.request_recheck(tx, results.alerts_since)  # This has every patient who was recounted.

@@ -44,7 +44,7 @@ def find_drug_combinations(found: Sequence[Dispensed], fills: Sequence[Fill], sp
     drugs_by_fill = [
         (fill, set(_classify_drugs(dispensed)))
         for dispensed, fill in zip(found, fills, strict=True)
-        if not dispensed.supply.is_superseded  # A revised record has taken its place.
+        if not (dispensed.supply.is_superseded or dispensed.supply.may_be_animal)
     ]
     combinations: Mapping[str, tuple[set[str], _Describer]] = {
         "several_sedatives": ({"sedative"}, _describe_several_sedatives),

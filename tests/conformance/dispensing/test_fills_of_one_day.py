@@ -6,9 +6,10 @@ from datetime import timedelta
 import pytest
 
 from tests.helpers.asap_writer import write_void
-from tests.helpers.databases import rows
+from tests.helpers.databases import change, rows
 from tests.helpers.histories import OFFICE, SearchOffice, TreatmentsProjection
 from tests.helpers.idle import run_until_idle
+from tests.helpers.merges import repeat_migration
 from tests.helpers.people import open_account
 from tests.helpers.pharmacy_files import file, hand_in
 from tests.helpers.records import OPIOID, know_drugs
@@ -185,3 +186,17 @@ async def test_the_records_of_one_file_count_in_their_order(month, histories, do
 async def test_a_void_misses_a_record_whose_patient_was_revised(month):
     await deliver(month, [[record] for record in build_records("1 new, 1 renamed, 1 voided")], range(3))
     assert await rows(month.store, "SELECT patient_first_name, state FROM dispensations") == [("MAX", "active")]
+
+
+@pytest.mark.parametrize("is_from_old_release", [True, False])
+async def test_a_rejected_record_of_unknown_status_leaves_the_number_of_fills_uncertain(month, is_from_old_release):
+    files = [[record] for record in build_records("1 new, 2 rejected, 2 revised")]
+    await deliver(month, files, (0, 1))
+    upgraded_at = "max(seq)" if is_from_old_release else "max(seq) - 1"
+    await change(month.store, f"INSERT INTO earlier_messages SELECT {upgraded_at} FROM rejected_new_records")
+    await repeat_migration(month, "1320", skipped_statements=1)
+    await deliver(month, files, (2,))
+    answer = await SearchOffice(month.store, month.programme, month.now).ask("ADA", "Robin", "Example", "1980-01-01")
+    assert answer.report.summary.active_mme == (FULL if is_from_old_release else 2 * FULL)
+    assert ("possible_duplicate" in {caution.code for caution in answer.report.cautions}) == is_from_old_release
+    assert await rows(month.store, "SELECT has_doubted_fill FROM clinical_alerts") == [(is_from_old_release,)]

@@ -9,7 +9,8 @@ from handlers.outcomes import Done
 from handlers.program.policy import Policy
 from messages.dispenser import DispenserRegistered
 from tests.clinical.clinic import Clinic
-from tests.clinical.reading import cautions
+from tests.clinical.reading import MME, assessed, cautions
+from tests.helpers.databases import rows
 from tests.helpers.people import PRESCRIBER, open_account
 from tests.helpers.records import OPIOID
 
@@ -42,4 +43,18 @@ async def test_a_registered_veterinarian_needs_no_account(clinic, pharmacy, kind
         await open_account(clinic.office.store, "KIM", PRESCRIBER, dea=dea_number(PRACTICE))
     await clinic.fill(OPIOID, 120, 15, -1, pharmacy=pharmacy, prescriber=PRACTICE)
     assert ("is a veterinarian" in str(clinic.last_answer)) == is_veterinarian
-    assert ("possible_animal" in cautions(await clinic.report())) == is_veterinarian
+    report = await clinic.report()
+    assert ("possible_animal" in cautions(report)) == is_veterinarian
+    assert assessed(report, MME) == (("cannot_tell", 0) if is_veterinarian else ("reached", 120 / 15 * 10 * 1.5))
+
+
+@pytest.mark.parametrize("has_physician", [False, True])
+async def test_a_practices_fill_is_uncertain_until_its_entry_is_corrected(clinic, has_physician):
+    if has_physician:
+        await open_account(clinic.office.store, "KIM", PRESCRIBER, dea=dea_number(2))
+    await register(clinic, PRACTICE, "veterinarian")
+    await clinic.fill(OPIOID, 120, 15, -1, pharmacy=PRACTICE, prescriber=2)
+    for kind, is_uncertain in (("veterinarian", not has_physician), ("pharmacy", False)):
+        await register(clinic, PRACTICE, kind)
+        assert ("possible_animal" in cautions(await clinic.report())) == is_uncertain
+        assert await rows(clinic.office.store, "SELECT has_doubted_fill FROM clinical_alerts") == [(is_uncertain,)]
