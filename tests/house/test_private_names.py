@@ -8,6 +8,7 @@ import threading
 
 import aiosqlite
 import asyncpg
+import openpyxl
 import pytest
 from asyncssh.sftp import SFTPServerHandler
 
@@ -32,7 +33,16 @@ def test_the_product_uses_no_other_private_name():
     source = "".join(file.read_text() for file in committed(*(f"{package}/*.py" for package in FLOORS)))
     code = re.sub(r'(?s:""".*?""")|"[^"\n]*"|#.*|from \S+ import', "", source)
     used = set(re.findall(r"(?<!\bself)(?<!\bcls)(?<!\bos)\.(_[a-z]\w*)", code))
-    assert used - own - of_named_tuples == {"_conn", "_execute", "_thread", "_transport", "_process_packet", "_get"}
+    of_openpyxl = {"_cell_styles", "_date_formats", "_number_formats", "_timedelta_formats"}
+    assert of_openpyxl <= vars(openpyxl.Workbook()).keys()
+    assert used - own - of_named_tuples - of_openpyxl == {
+        "_conn",
+        "_execute",
+        "_thread",
+        "_transport",
+        "_process_packet",
+        "_get",
+    }
 
 
 async def test_aiosqlite_runs_a_function_in_the_thread_of_its_connection():
