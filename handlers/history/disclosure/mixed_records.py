@@ -6,12 +6,13 @@ at two others with a second number. The name and date of birth alone link the pa
 """
 
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Sequence
 from itertools import combinations
 from typing import Final
 
 from handlers.context import AnyContext
+from handlers.patients.comparison_levels import differ_by_typo
 from handlers.patients.lookup import load_patient_lookup
 from handlers.patients.model import NameVariant, ValueFrequencies, compare
 from handlers.patients.name_variants import normalize_phone
@@ -24,8 +25,9 @@ from store.dispensing import dispenser_histories, dispensers, registrants
 from store.patients import proposals
 from store.patients.patients import KEY_DIGITS
 
-_COUNT_IN_EVIDENCE: Final = re.compile(r": (\d+) (?:persons|ZIP codes)$")
-"""This finds how many people an administrator was asked about, as in "different addresses: 2 persons"."""
+_HOME_EVIDENCE: Final = "addresses that no phone or ID number links"
+_COUNT_IN_EVIDENCE: Final = re.compile(r"addresses.*: (\d+) (?:persons|ZIP codes)$")
+"""This finds how many homes another check has asked about, as in "different addresses: 2 persons"."""
 
 
 async def find_blocking_mix_ups(context: AnyContext, patients: Iterable[LoadedPatient]) -> tuple[int, ...]:
@@ -33,22 +35,35 @@ async def find_blocking_mix_ups(context: AnyContext, patients: Iterable[LoadedPa
     numbers: set[int] = set()
     for patient in patients:
         mix_ups = await proposals.load_by_patients(context.tx, patient.decided_id, "")
-        person_count = await _count_possible_persons(context.tx, patient.entries)
-        is_undecided = person_count > _count_decided_persons(mix_ups)
-        if is_undecided:
-            evidence = [f"addresses in a report for release: {person_count} persons"]
+        evidence = await _describe_undecided_homes(context.tx, patient.entries, mix_ups)
+        if evidence:
             await proposals.propose_mix_up(context.tx, patient.decided_id, evidence, now=context.now)
             mix_ups = await proposals.load_by_patients(context.tx, patient.decided_id, "")
         # A namesake's mix-up is about the others, whose records the search has already set aside.
-        if is_undecided or patient.patient_id == patient.decided_id:
+        if evidence or patient.patient_id == patient.decided_id:
             numbers.update(mix_up.no for mix_up in mix_ups if mix_up.state == "open")
     return tuple(sorted(numbers))
 
 
-def _count_decided_persons(mix_ups: Iterable[proposals.Proposal]) -> int:
-    """Return how many possible people an administrator has declared to be one."""
-    seen_evidence = [fact for mix_up in mix_ups if mix_up.state == "declined" for fact in mix_up.evidence]
-    return max((int(count) for fact in seen_evidence for count in _COUNT_IN_EVIDENCE.findall(fact)), default=1)
+async def _describe_undecided_homes(
+    tx: Transaction, entries: Sequence[ParsedRecord], mix_ups: Iterable[proposals.Proposal]
+) -> set[str]:
+    """Return evidence that names each home, if one is unlinked and no administrator has declared it to be this patient's."""
+    groups = await _group_homes(tx, entries)
+    if len(groups) <= 1:
+        return set()
+    decided = {fact for mix_up in mix_ups if mix_up.state == "declined" for fact in mix_up.evidence}
+    decided_count = max((int(count) for fact in decided for count in _COUNT_IN_EVIDENCE.findall(fact)), default=1)
+    lookup = await load_patient_lookup(tx, {entry.key for entry in entries}, [entry.row for entry in entries])
+    # A merge is itself a decision about its IDs, so each of them is judged alone.
+    homes_by_id = defaultdict(list)
+    for group in groups:
+        for unmerged_id in set(map(lookup.id_of_entry, group)):
+            homes_by_id[unmerged_id].append({f"{_HOME_EVIDENCE}: {entry.id_by_home}" for entry in group})
+    undecided = [
+        homes for homes in homes_by_id.values() if len(homes) > decided_count and any(map(decided.isdisjoint, homes))
+    ]
+    return {fact for homes in undecided for facts in homes for fact in facts}
 
 
 async def may_be_combined(tx: Transaction, patients: Sequence[LoadedPatient]) -> bool:
@@ -65,16 +80,6 @@ async def may_be_combined(tx: Transaction, patients: Sequence[LoadedPatient]) ->
     return True
 
 
-async def _count_possible_persons(tx: Transaction, entries: Sequence[ParsedRecord]) -> int:
-    """Return the most groups of homes that one ID had before any merge. A merge is itself a decision about its IDs."""
-    groups = await _group_homes(tx, entries)
-    if len(groups) <= 1:
-        return 1
-    lookup = await load_patient_lookup(tx, {entry.key for entry in entries}, [entry.row for entry in entries])
-    group_counts = Counter(unmerged_id for group in groups for unmerged_id in set(map(lookup.id_of_entry, group)))
-    return max(group_counts.values())
-
-
 async def _group_homes(tx: Transaction, entries: Sequence[ParsedRecord]) -> list[list[ParsedRecord]]:
     """Return a record of each home, in groups that no address, phone number or identity number connects."""
     records = {entry.form: entry for entry in select_distinct_records(entries) if entry.traits.animal is None}
@@ -89,7 +94,9 @@ async def _group_homes(tx: Transaction, entries: Sequence[ParsedRecord]) -> list
     await load_value_frequencies(tx, records, frequencies)
 
     def are_linked(variant: NameVariant, other: NameVariant) -> bool:
-        return _is_same_home(variant, other) or compare(variant, other, frequencies).has_confirming_detail
+        # The model also takes any two houses in one street, or any two PO boxes, for a confirming detail.
+        without_street = compare(variant._replace(street=""), other, frequencies)
+        return _is_same_home(variant, other) or without_street.has_confirming_detail
 
     # A record without a street shows another home only by a ZIP code in which no street is known.
     known_zip_codes = {"", *(variant.zip for variant in records if variant.street)}
@@ -101,11 +108,15 @@ async def _group_homes(tx: Transaction, entries: Sequence[ParsedRecord]) -> list
 
 
 def _is_same_home(variant: NameVariant, other: NameVariant) -> bool:
-    """Return whether two addresses can be one, although the house number or the street's name may be written differently."""
-    if not (variant.street or other.street):
-        return variant.zip == other.zip
-    has_other_zip = bool(variant.zip and other.zip) and variant.zip != other.zip
-    return not has_other_zip and not set(variant.street.split()).isdisjoint(other.street.split())
+    """Return whether two addresses are one, although one may have a typo or another spelling of the street's name."""
+    if not (variant.street and other.street):
+        return variant.street == other.street and variant.zip == other.zip
+    if variant.zip and other.zip and variant.zip != other.zip:
+        return variant.street == other.street
+    number, other_number = variant.street.split()[0], other.street.split()[0]
+    has_other_phone = bool(variant.phone and other.phone) and variant.phone != other.phone
+    is_respelled = number == other_number != "BOX" and not has_other_phone
+    return variant.street == other.street or differ_by_typo(variant.street, other.street) or is_respelled
 
 
 async def _load_pharmacy_phones(tx: Transaction, numbers: Collection[str]) -> set[str]:
