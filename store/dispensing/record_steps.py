@@ -29,6 +29,8 @@ class Step(NamedTuple):
     run: int = 0
     """The number of its run. A run that repeats a stored record several times confirms it only the last time."""
     is_last_in_run: bool = True
+    is_followed: bool = False
+    """Whether its message has a later record with its key, such as the replacement of a void."""
 
 
 class StepResult(NamedTuple):
@@ -101,11 +103,9 @@ class _Round:
         self._seq = seq
         self._stores_unknown = stores_unknown
         self._equivalent_keys: Mapping[RecordKey, Sequence[RecordKey]] = {}
-        self._last_steps: Mapping[RecordKey, Step] = {}
 
     async def apply(self, steps: Sequence[Step]) -> list[StepResult]:
         await self._load(steps)
-        self._last_steps = {step.key: step for step in steps}
         appliers = {"new": self._add, "revise": self._revise, "void": self._void}
         results = [await appliers[step.version.status](step) for step in steps]
         await self._batch.save()
@@ -203,7 +203,7 @@ class _Round:
 
     async def _may_miss(self, void: Step, record: StoredRecord) -> bool:
         """Return whether a void may name the record's former patient, which only a replay of its history decides."""
-        if self._last_steps[void.key] is not void or not _names_other(void, record):
+        if void.is_followed or not _names_other(void, record):
             return False
         return any(
             version.patient == void.version.patient for version in await self._batch.list_earlier_versions(record)
