@@ -5,7 +5,7 @@ from itertools import chain
 
 from messages.history_report import Caution
 from tests.promises.checks import Breaches
-from tests.promises.diary import Record
+from tests.promises.diary import Record, Rejection
 from tests.promises.sight import Sight
 from tests.promises.world import World
 
@@ -18,7 +18,7 @@ async def a_report_that_lacks_a_rejected_record_says_so(world: World, sight: Sig
         shown = world.diary.list_records(report)
         for record in world.diary.records.values():
             is_missing = record.state == "rejected" and not record.rejections and _is_named_alike(record, shown)
-            is_outdated = record.rejections and record in shown
+            is_outdated = any(_is_news(one, record) for one in record.rejections) and record in shown
             fill = record.key.prescription_number, str(record.key.fill_number), str(record.key.partial_fill)
             is_awaited = fill in awaited and world.is_recent(record.key.filled_on)
             if not (is_awaited and (is_missing or is_outdated)):
@@ -40,6 +40,11 @@ async def no_caution_outlives_its_cause(world: World, sight: Sight) -> Breaches:
     for name, (answer, reports) in (await sight.search_all_names()).items():
         if not has_cause and (_warns(answer.cautions or ()) or any(_warns(report.cautions) for report in reports)):
             yield "no cause", name
+
+
+def _is_news(rejection: Rejection, record: Record) -> bool:
+    """A new record that only omits the prescriber's NPI repeats the stored one, and causes no caution."""
+    return rejection.is_revision or rejection.key != record.key or not rejection.changed_fields <= {"PRE01"}
 
 
 def _is_named_alike(record: Record, others: Iterable[Record]) -> bool:
