@@ -55,10 +55,11 @@ def _was_left_unopened(diary: Diary, search: Search, record: Record) -> bool:
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
-    """The prescriber has another patient under the searched name, or an administrator may have kept the two apart."""
+    """The prescriber has found or treats another patient under the searched name, or an administrator may have kept the two apart."""
     if search.name != record.name:
         others = [one for one in diary.active_records if one.name == search.name]
-        return any(diary.has_patient_decision or one.form.prescriber == record.form.prescriber for one in others)
+        is_treated = any(one.form.prescriber == record.form.prescriber for one in others)
+        return bool(others) and (is_treated or bool(search.shown) or diary.has_patient_decision)
     has_namesake = any(one.name == record.name and one.form.patient != record.form.patient for one in diary.versions)
     if has_namesake and search.shown and all(shown.name != record.name for shown in search.shown):
         return True

@@ -167,6 +167,15 @@ async def test_only_the_prescribers_own_patient_ends_an_excuse(office, twins_pre
     assert await count_missed_reviews(office, "SAM") == missed
 
 
+async def test_the_report_of_a_twin_whom_a_colleague_treats_is_no_excuse(office):
+    prescriber = {"dea": "BT1234563", "last_name": "OTHER", "first_name": "BO"}
+    await office.fills("Marie", "Tansy", BORN_ON, days_supply=3, quantity="6", prescriber=prescriber)
+    await office.read_all()
+    assert (await office.ask("SAM", "Marie", "Tansy", BORN_ON)).outcome == "complete"
+    await prescribe(office, ("Maria", "Tansy", BORN_ON))
+    assert await count_missed_reviews(office, "SAM") == 1
+
+
 async def test_a_search_for_a_twin_does_not_end_the_excuse_of_the_patients_own_name(office):
     await open_account(office.store, "COLLEAGUE", dea="AB1234563")
     await office.ask("SAM", "Maria", "Tansy", BORN_ON)
