@@ -55,7 +55,7 @@ def _was_left_unopened(diary: Diary, search: Search, record: Record) -> bool:
 
 
 def _may_be_another_persons(diary: Diary, search: Search, record: Record) -> bool:
-    """The prescriber has found or treats another patient under the searched name, or an administrator may have kept the two apart."""
+    """The prescriber has found or treats another patient with the searched name, or an administrator has decided."""
     if search.name != record.name:
         others = [one for one in diary.active_records if one.name == search.name]
         is_treated = any(one.form.prescriber == record.form.prescriber for one in others)
