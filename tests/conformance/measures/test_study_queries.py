@@ -1,6 +1,5 @@
 """Plain SQL on a study's file gives the quarterly measures and Medicaid's annual report (rule 129)."""
 
-import re
 from pathlib import Path
 from random import Random
 
@@ -20,7 +19,7 @@ from tests.helpers.people import open_account, own_numbers
 from tests.helpers.records import NOW, bring
 from tests.helpers.vendor import rows_in
 
-MANUAL = Path(__file__).parents[3] / "docs/operations/study.md"
+MEDICAID_REPORT = Path(__file__).parents[3] / "examples/medicaid_report.sql"
 NPI = own_numbers("DOC")["npi"]
 PEOPLE = 30
 PRODUCTS = [
@@ -151,7 +150,7 @@ async def test_rule_129_sql_reproduces_every_measure_of_the_middle_quarter(expor
         assert computed == pytest.approx(expected, abs=0.051)
 
 
-async def test_the_manuals_queries_give_medicaids_annual_report(exporter, store):
+async def test_the_example_queries_give_medicaids_annual_report(exporter, store):
     def paid(*arguments, **fields):
         return fill(*arguments, payment_type="02", **fields)
 
@@ -172,7 +171,7 @@ async def test_the_manuals_queries_give_medicaids_annual_report(exporter, store)
     await add_reviews(store, [(1, 0, 0), (1, 0, 4), (3, 1, -5)])
     rows = await exporter.export("2025-10-01", "2026-09-30")
 
-    _, checked, doses, types = query(rows, *re.findall(r"```sql\n(.*?)```", MANUAL.read_text("utf-8"), re.DOTALL))
+    _, checked, doses, types = query(rows, *MEDICAID_REPORT.read_text("utf-8").split(";\n\n"))
 
     assert [tuple(row.values()) for row in checked] == [(3, 33.3, 33.3, 4, 2, 1)]
     assert [tuple(row.values()) for row in doses] == [(2, 1200 + 900, (80 + 90) / 2, 1, 2)]
