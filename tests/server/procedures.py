@@ -234,7 +234,9 @@ class Operator:
         run, steps = self.server.run, self.page("upgrade").section("Roll back")
         run(self.page("upgrade").step(3).inline("systemctl"))
         changelog = Passage((self._bundle / "CHANGELOG.md").read_text())
-        run(*changelog.section(f"Rolling back to {self.previous_version}").lines())
+        rollback = changelog.section(f"Rolling back to {self.previous_version}")
+        if "\n    " in rollback.text:  # Only a release that adds a message type has commands of its own.
+            run(*rollback.lines())
         for file in (_SETTINGS, "/etc/pmp-portal/portal.toml", "/etc/pmp-sftp/sftp.toml"):
             run(f"sed -i '1i setting_of_a_later_release = true' {file}")
         run(*(line.replace("VERSION", self.previous_version) for line in steps.step(1).lines()))
