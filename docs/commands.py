@@ -47,11 +47,6 @@ def find_common_options() -> dict[tuple[str, str], list[str]]:
     return {option: names for option, names in names_by_option.items() if len(names) >= _COMMON_OPTION_COMMANDS}
 
 
-def has_dry_run(command: App) -> bool:
-    """Return whether a command takes `--dry-run`."""
-    return any("--dry-run" in argument.names for argument in command.assemble_argument_collection())
-
-
 def publishes_change_record(command: App) -> bool:
     """Return whether a command opens the store with `store_to_change`, itself or through other functions of the CLI."""
     assert command.default_command is not None
