@@ -92,7 +92,7 @@ async def count_fills(office, request_id):
         (({}, ELSEWHERE), {"zip": "06360"}, merge_another_name),
     ],
 )
-async def test_an_approval_ends_when_namesakes_are_joined(office, patients, details, join):
+async def test_rule_97_an_approval_ends_when_namesakes_are_joined(office, patients, details, join):
     await prepare(office, *patients)
     if join is rejoin:
         await decide(office, PatientToldApart(patient_id=find_key(), **DECISION))
