@@ -9,20 +9,29 @@ from frontends.portal.forms import OUTDATED
 from messages.account import (
     AccountChangeWithdrawn,
     AccountCorrected,
+    AccountDeactivated,
     AccountDeaNumberRequested,
     AccountEmailChangeStarted,
+    AccountFactorAdded,
+    AccountFactorRemoved,
     AccountProfileChanged,
     AccountRenewalRecorded,
     AccountRoleRequested,
     AccountSuspended,
     AccountTermsPublished,
 )
-from messages.approval import ApprovalAdministratorDecided, ApprovalAgencyListReceived, ApprovalDocumentJudged
+from messages.approval import (
+    ApprovalAdministratorDecided,
+    ApprovalAgencyListReceived,
+    ApprovalDocumentJudged,
+    ApprovalTrainingCompleted,
+)
 from messages.conduct import ConductNoted, ConductReferred, ConductReported
 from messages.delegate import DelegateLinked
 from messages.dispensation import DispensationRecordSubmitted
 from messages.dispenser import DispenserChanged, DispenserClosed, DispenserExemptionDeclared, DispenserSenderContactSet
 from messages.message import is_worth_waiting_for
+from messages.patient import PatientAlertPosted
 from messages.registration import RegistrationInformationSupplied
 from messages.review import ReviewCaseOpened
 from messages.ticket import (
@@ -35,7 +44,11 @@ from messages.ticket import (
     TicketReplyReceived,
     TicketResolved,
 )
+from tests.helpers.authenticator import generate_code
+from tests.helpers.databases import change as change_rows
 from tests.helpers.records import record
+from tests.helpers.sessions import RECOVERY_CODES, SEED
+from tests.portal.patients import BORN_ON
 from tests.portal.people import ADMIN, ADMINISTRATOR, DELEGATE, OFFICER, made_up
 from tests.portal.pharmacies import pharmacy
 from tests.portal.registrations import complete_applicant, png, upload
@@ -51,6 +64,9 @@ class Scene:
 
     def __getattr__(self, name):
         return getattr(self.portal, name)
+
+    async def open(self, browser, path):
+        await browser.open(path.format(**vars(self)))
 
     async def midnight(self):
         self.clock.later(minutes=2)
@@ -111,6 +127,55 @@ class Suspended(Account):
         )
 
 
+class Renamed(Account):
+    async def begin(self):
+        await super().begin()
+        await self.does(AccountProfileChanged, account_id=self.id, first_name="Robbie")
+
+
+class SharedNumber(Account):
+    """A closed account has the user's NPI, as only an import can leave it."""
+
+    async def begin(self):
+        self.other = await self.person()
+        await self.does(AccountDeactivated, **BY, account_id=self.other.id, ground="other")
+        await super().begin()
+        numbers = f"'{self.other.form['npi']}', '{self.user.form['npi']}'"
+        await change_rows(self.store, f"UPDATE registrations SET applicant = replace(applicant, {numbers})")
+
+    async def confirm(self):
+        await self.does(AccountCorrected, **BY, account_id=self.id, numbers_confirmed=True, reason="Checked.")
+
+
+class WithMfa(Account):
+    async def begin(self):
+        await super().begin()
+        code = generate_code(SEED, self.clock())
+        await self.does(
+            AccountFactorAdded, account_id=self.id, seed=SEED, code=code, recovery_codes=" ".join(RECOVERY_CODES)
+        )
+
+    async def reset_mfa(self):
+        await self.does(AccountFactorRemoved, **BY, account_id=self.id, reason="Called.")
+
+
+class Alert(Account):
+    async def begin(self):
+        await super().begin()
+        await self.post("A")
+
+    async def post(self, alert_id="B"):
+        facts = {"first_name": "Jo", "last_name": "Larch", "date_of_birth": BORN_ON, "gender": "F", "zip": "06103"}
+        await self.does(
+            PatientAlertPosted,
+            alert_id=alert_id,
+            author=self.id,
+            patient={"facts": facts},
+            concern="misuse",
+            text="Lost.",
+        )
+
+
 class Supervisor(Account):
     async def begin(self):
         await super().begin()
@@ -152,6 +217,26 @@ class Officer(Account):
 
     async def register_member(self):
         await self.applicant(OFFICER, email=self.member.email, **self.member.form)
+
+
+class Untrained(Officer):
+    async def begin(self):
+        self.user = await self.person(OFFICER, is_trained=False)
+        self.id = self.user.id
+
+    async def train(self):
+        await self.does(ApprovalTrainingCompleted, **BY, registration_id=self.id, trained_on=self.today)
+
+
+class FormerOfficer(Officer):
+    async def begin(self):
+        await super().begin()
+        await self.open_case()
+        await self.does(AccountDeactivated, **BY, account_id=self.id, ground="other")
+
+    async def open(self, browser, path):
+        await super().open(browser, path)
+        await browser.press("Close case C-1")
 
 
 class Dropped(Officer):
@@ -202,6 +287,18 @@ class Asked(Registration):
     async def begin(self):
         await super().begin()
         await self.ask()
+
+
+class Unverified(Registration):
+    async def begin(self):
+        self.user = await self.applicant(is_verified=False)
+        self.id = self.user.id
+
+
+class DelegateApplicant(Registration):
+    async def begin(self):
+        self.user = await self.applicant(DELEGATE, supervisor=await self.person())
+        self.id = self.user.id
 
 
 class Authorization(Registration):
@@ -296,6 +393,13 @@ class Pharmacy(Scene):
         await self.does(DispenserSenderContactSet, **BY, sender="portal", contact_email="second@example.org")
 
 
+class OwnPharmacy(Pharmacy):
+    async def begin(self):
+        self.user = await self.person("Pharmacist")
+        self.id = (await pharmacy(self.portal, submitters=["test", "portal"], email=self.user.email)).dea
+        self.clock.later(days=14)
+
+
 ACCOUNT, REGISTRATION, TICKET = "/admin/accounts/{id}/", "/admin/registrations/{id}", "/admin/tickets/{id}"
 PHARMACY, COMPLAINT, SENDER = "/admin/pharmacies/{id}/", "/admin/conduct/{id}", "/admin/pharmacies/senders/portal"
 FORMS = [
@@ -308,6 +412,13 @@ FORMS = [
     (Account, ACCOUNT + "address", "Change email address", "start_address_change", "the requested email", "change_job"),
     (Account, ACCOUNT + "renewal", "Record renewal", "renew", "controlled substance registration.", "change_job"),
     (Account, ACCOUNT + "numbers", "Submit for approval", "correct_numbers", "the pending correction", "change_job"),
+    (Renamed, ACCOUNT + "confirm-name", "Confirm new name", "rename", "First name:", "change_job"),
+    (SharedNumber, ACCOUNT + "confirm-numbers", "Confirm credential", "confirm", "accounts share", "renew"),
+    (WithMfa, ACCOUNT + "remove-factor", "Reset MFA", "reset_mfa", "the user’s MFA", "change_job"),
+    (Untrained, ACCOUNT + "training", "Record training", "train", "the training date", "rename"),
+    (FormerOfficer, "/admin/accounts/{id}", "Close case", None, "", "rename"),
+    (Account, "/admin/searches/by/{id}", "Run audit", None, "", "rename"),
+    (Alert, "/alerts/posted/A", "Withdraw alert", None, "", "post"),
     (Dropped, ACCOUNT + "keep", "Confirm eligibility", "send_roster", "the agency’s roster", "rename"),
     (Dropped, "/admin/agencies/1/list", "Save roster", "send_roster", "Roster members:", "register_member"),
     (DeaRequest, "/admin/changes/{id}", "Approve", "give_number_to_another", "the request.", "request_role"),
@@ -326,6 +437,8 @@ FORMS = [
     (Asked, "/registrations/{id}/question", "Submit response", "ask", "our questions", "upload"),
     (Registration, "/registrations/{id}/details", "Save changes", "ask", "our questions", "accept_id"),
     (Registration, "/registrations/{id}/withdraw", "Withdraw my", None, "", "accept_id"),
+    (Unverified, "/registrations/{id}", "Send me a new link", None, "", "rename"),
+    (DelegateApplicant, "/registrations/{id}/supervisors", "Request approval", None, "", "rename"),
     (Resolved, TICKET, "Send response", "close", "the status", "answer"),
     (Ticket, TICKET, "Send response", None, "", "assign"),
     (Resolved, TICKET, "Reopen ticket", "reply", "the status", "answer"),
@@ -343,6 +456,10 @@ FORMS = [
     (Pharmacy, PHARMACY + "end-exemption", "End exemption", "exempt", "the exemptions", "midnight"),
     (Pharmacy, PHARMACY + "close", "Close pharmacy", "close", "The current value is shown", "report"),
     (Pharmacy, PHARMACY + "senders", "Authorize submitter", None, "", "rename"),
+    (Pharmacy, PHARMACY + "senders", "Remove", None, "", "rename"),
+    (Pharmacy, "/admin/pharmacies/new", "Add pharmacy", None, "", "change_contact"),
+    (OwnPharmacy, "/reports/fill", "Submit prescription", None, "", "exempt"),
+    (OwnPharmacy, "/reports/zero/{id}", "Submit zero report", None, "", "change_contact"),
     (Pharmacy, SENDER, "Save contact", "change_contact", "The current value is shown", "report"),
     (Pharmacy, SENDER, "Remove contact", "change_contact", "the contact", "report"),
     (Complaint, "/admin/terms/new", "Publish terms", "publish_terms", "the latest version", "midnight"),
@@ -357,7 +474,7 @@ async def submit_after(portal, scene, path, button, change, answers=None):
     scene = scene(portal)
     await scene.begin()
     browser = await portal.browser(await portal.person(ADMIN) if path.startswith("/admin") else scene.user)
-    await browser.open(path.format(**vars(scene)))
+    await scene.open(browser, path)
     await getattr(scene, change)()
     portal.broker.kinds.clear()
     return await browser.press(button, answers)
