@@ -52,6 +52,9 @@ def compare_persons(proposal: Proposal) -> list[ComparisonRow]:
     other_names = [_list_other_names(person) for person in persons]
     if any(other_names):
         rows.append(ComparisonRow("other names", [names or "none reported" for names in other_names]))
+    other_addresses = ["; ".join(map(readable, person.other_addresses)) for person in persons]
+    if any(other_addresses):
+        rows.append(ComparisonRow("other addresses", [text or "none reported" for text in other_addresses]))
     rows.append(ComparisonRow("fills", [_describe_fills(person) for person in persons]))
     return rows
 

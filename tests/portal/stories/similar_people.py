@@ -52,6 +52,7 @@ async def test_an_administrator_separates_a_namesake_before_giving_a_copy(site):
     doctor, last_name = await site.person(), new_last_name()
     await fills(site, doctor, "Maria", last_name, patient={"zip": "06106", "address": "1 Elm St"})
     await fills(site, doctor, "Maria", last_name, patient={"zip": "06902", "address": "9 Shore Rd"})
+    await fills(site, doctor, "Maria", last_name, (9,), patient={"zip": "06902", "address": "40 Hill Ave"})
     admin = await site.browser(await site.person(ADMIN))
 
     async def make_copy():
@@ -68,7 +69,8 @@ async def test_an_administrator_separates_a_namesake_before_giving_a_copy(site):
     await expect(admin.get_by_role("button", name="Print")).to_have_count(0)
     await check(admin)
     await press(admin, "Compare the records")
-    await expect(admin.locator("main")).to_contain_text("9 Shore Rd", ignore_case=True)
+    for address in ("9 Shore Rd", "40 Hill Ave 06902"):
+        await expect(admin.locator("main")).to_contain_text(address, ignore_case=True)
     await admin.get_by_text("These records belong to different patients").click()
     await fill(admin, {"Reason for your decision": "The pharmacies were called."})
     await press(admin, "Separate records")
