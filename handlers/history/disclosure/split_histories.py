@@ -17,6 +17,7 @@ from messages.history import Criteria
 from store.dispensing import number_holders
 from store.history.requests import Request
 from store.patients import proposals
+from store.patients.patients import KEY_DIGITS
 
 _EVIDENCE: Final = "similar records in a search"
 _APPROVAL_WARNING: Final = (
@@ -114,7 +115,8 @@ async def _open_match(context: AnyContext, pair: _Pair) -> list[int]:
         other_id = ""
     stored = await proposals.load_by_patients(context.tx, patient_id, other_id)
     if not stored and not pair.patient.is_animal:
-        evidence = [_EVIDENCE] if other_id else pair.patient.evidence
+        was_separated = patient_id[:KEY_DIGITS] == other_id[:KEY_DIGITS]  # Only a move can join such a pair.
+        evidence = [proposals.MOVED if was_separated else _EVIDENCE] if other_id else pair.patient.evidence
         await proposals.propose_match(context.tx, patient_id, other_id, evidence, now=context.now)
         stored = await proposals.load_by_patients(context.tx, patient_id, other_id)
     return [proposal.no for proposal in stored if proposal.state == "open"]
