@@ -21,12 +21,12 @@ from store.patients.patients import KEY_DIGITS
 
 _EVIDENCE: Final = "similar records in a search"
 _APPROVAL_WARNING: Final = (
-    "Another record probably belongs to this patient, and the report would not include its fills. Review the possible patient "
+    "Another record may belong to this patient, and the report would not include its fills. Review the possible patient "
     "match before you approve the request, because a later merge does not extend the approval. Do not tell the investigator "
     "about the other record."
 )
 _COPY_WARNING: Final = (
-    "Another record probably belongs to this patient, and this copy does not include its fills. Review the possible patient "
+    "Another record may belong to this patient, and this copy does not include its fills. Review the possible patient "
     "match before you give the patient the copy. If you merge the records, make a new copy."
 )
 _ONLY_SIMILAR_WARNING: Final = (
