@@ -193,9 +193,8 @@ async def decide(context: ConsoleContext) -> Response:
 async def _replay_oldest(
     context: ConsoleContext, cause: str, letter_numbers: Sequence[int], decision: Decision
 ) -> Response:
-    if any(
-        shown < letter_numbers[0] for shown in context.numbers("oldest")
-    ):  # as after the first click of a double click
+    # This holds after the first click of a double click.
+    if any(shown < letter_numbers[0] for shown in context.numbers("oldest")):
         return context.redirect(f"/failures/{cause}", "That message has already been replayed or discarded.")
     result = await _try_one(context, letter_numbers[0], decision)
     context.site.tries[cause] = replace(result, why=decision.why)  # The form offers this reason again for the replay.
