@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager, contextmanager
 from dataclasses import replace
 from functools import partial
+from itertools import batched
 from pathlib import Path
 from statistics import median
 from unittest.mock import patch
@@ -85,9 +86,9 @@ async def _time_records(url: str) -> float:
     records = [Envelope(f"r{no}", RECORD_KIND, "bench", body, JSON, reply_to="bench") for no, body in enumerate(bodies)]
     seconds = []
     async with _open_worker(url) as process:
-        for start in range(0, len(records), _BATCH_RECORDS):
+        for batch in batched(records, _BATCH_RECORDS):
             began = time.process_time()
-            await process(records[start : start + _BATCH_RECORDS])
+            await process(batch)
             seconds.append(time.process_time() - began)
     return median(seconds)
 

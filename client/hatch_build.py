@@ -10,7 +10,7 @@ import tomllib
 from collections.abc import Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Any
+from typing import Any, override
 
 from hatchling.builders.hooks.plugin.interface import BuildHookInterface
 
@@ -22,7 +22,8 @@ _SERVER_IMPORT = re.compile(r"^( *from )(?=(?:messages|workers)[. ][\w.]* ?impor
 class CopyModules(BuildHookInterface[Any]):
     """Adds the copies to a wheel or an sdist."""
 
-    def initialize(self, version: str, build_data: dict[str, Any]) -> None:  # noqa: ARG002
+    @override
+    def initialize(self, version: str, build_data: dict[str, Any]) -> None:
         """Write the copies to a temporary folder, which lasts as long as this hook."""
         if (_CLIENT / "PKG-INFO").exists():  # This is an sdist, which already has them.
             return

@@ -26,7 +26,7 @@ DAY_AND_ADDRESS: Final = rf"(?P<position>{DAY}):(?P<owner>.+)"
 _SERIES_DAYS: Final = 366
 """How far back a series is read. An older reminder can still be waiting only if the site was down for more than a year."""
 
-Variables = Mapping[str, JsonValue]
+type Variables = Mapping[str, JsonValue]
 
 
 class Withhold(NamedTuple):
@@ -73,8 +73,8 @@ class QueuedEmail(Context):
         return f"{self.key.string[:start]}{value}{self.key.string[end:]}"
 
 
-Check = Callable[[QueuedEmail], Awaitable[Variables | Withhold]]
-ListPositions = Callable[[QueuedEmail], Sequence[str]]
+type Check = Callable[[QueuedEmail], Awaitable[Variables | Withhold]]
+type ListPositions = Callable[[QueuedEmail], Sequence[str]]
 
 
 class ReminderType(NamedTuple):

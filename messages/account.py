@@ -1,7 +1,7 @@
 """Messages about the accounts of approved users: sign-in, passwords, profile changes and suspension (rules 20, 22, 26, 30–38)."""
 
 import json
-from typing import Annotated, Literal
+from typing import Annotated, Literal, override
 
 from pydantic import model_validator
 
@@ -259,6 +259,7 @@ class AccountFactorRemoved(FromAdministrator):
     reason: OrBlank[Prose] = None
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True
@@ -287,6 +288,7 @@ class AccountCaseClosed(FromAdministrator):
     reason: Annotated[Prose, from_text(str.strip)]
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True
@@ -574,6 +576,7 @@ class AccountSuspended(FromAdministrator):
     until: Day | None = None
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True
@@ -590,6 +593,7 @@ class AccountRevoked(FromAdministrator):
     reason: OrBlank[Prose] = None
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True
@@ -606,6 +610,7 @@ class AccountDeactivated(FromAdministrator):
     reason: OrBlank[Prose] = None
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True

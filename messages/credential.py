@@ -3,7 +3,7 @@
 An account is suspended while a credential that it needs is not valid.
 """
 
-from typing import Annotated, Any, Final, Literal
+from typing import Annotated, Any, Final, Literal, override
 
 from pydantic import (
     BeforeValidator,
@@ -113,11 +113,13 @@ class CredentialChanged(Message):
         return self
 
     @property
+    @override
     def record(self) -> object:
         """Return the account. Without an account, return the number of the credential."""
         return self.account_id or self.number
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return whether a credential ends. With both an account and a number, the message also assigns that number."""
         return self.status != "active" and None in (self.account_id, self.number)

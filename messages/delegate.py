@@ -1,6 +1,6 @@
 """Messages about delegate links. A link lets a delegate, such as a nurse, act on behalf of a supervisor (rules 7 and 23)."""
 
-from typing import Annotated, Literal
+from typing import Annotated, Literal, override
 
 from messages.message import Email, Items, Message, OrBlank, Prose, Reference, codes, person, publishes
 from messages.rights import allow
@@ -65,6 +65,7 @@ class DelegateUnlinked(Message):
     linked_id: Reference | None = None
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True

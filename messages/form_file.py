@@ -16,7 +16,7 @@ from messages.asap.values import canonical_quantity
 from messages.record_layout import VERSION
 from messages.values.identifiers import ncpdp_is_valid, normalize_ndc, npi_is_valid
 
-Values = Mapping[str, str | date | None]
+type Values = Mapping[str, str | date | None]
 """Answers by the names of their ASAP fields, such as ``PAT07``."""
 
 KEY_FIELDS: Final = ("DSP02", "DSP05", "DSP06", "DSP09", "DSP13")

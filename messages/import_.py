@@ -7,7 +7,7 @@ dispenser, license or account is dropped with a warning.
 
 from collections.abc import Iterable, Mapping
 from datetime import date, datetime, timedelta
-from typing import Annotated, Any, ClassVar, Final, Literal, Self
+from typing import Annotated, Any, ClassVar, Final, Literal, Self, override
 
 from pydantic import (
     AfterValidator,
@@ -126,6 +126,7 @@ class FillPeriod(Part):
             raise ValueError("last_on is before first_on")
         return self
 
+    @override
     def __str__(self) -> str:
         return f"{self.first_on}..{self.last_on}"
 
@@ -343,6 +344,7 @@ class ImportedDispenser(LenientRow):
     """
 
     @classmethod
+    @override
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
         """Never drop what may protect patients, or part of an exemption, which would make it permanent."""
         return not name.startswith(("facility", "protected", "exempt")) and super().can_lack(name, cells)
@@ -399,6 +401,7 @@ class ImportedLicense(LenientRow):
     as_of: Annotated[Timestamp, Field(strict=False)] | None = None
 
     @classmethod
+    @override
     def can_lack(cls, name: str, cells: Mapping[str, Any]) -> bool:
         """Never let an invalid cell hide the end of a registration: a revocation, or the expiration of an active one."""
         affects_validity = name == "as_of" or (name == "expires_on" and cells.get("status") in ("active", IN_RENEWAL))

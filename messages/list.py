@@ -4,7 +4,7 @@ Replies to users are encrypted (rule 108).
 """
 
 from collections.abc import Mapping
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, override
 
 from pydantic import (
     Field,
@@ -191,6 +191,7 @@ class ListRequested(Message):
     answer_key: AnswerKey | None = None
 
     @property
+    @override
     def acting(self) -> str:
         """Return the name of the field with the reader. Empty if nobody is named."""
         return next((name for name in self.acted_by if getattr(self, name) is not None), "")

@@ -40,7 +40,7 @@ class _AsapField(NamedTuple):
     """False for dates, times, decimals and the status, which are converted when they are written."""
 
 
-_FieldMap = Mapping[str, "_AsapField | _FieldMap"]
+type _FieldMap = Mapping[str, _AsapField | _FieldMap]
 """The ASAP field of each JSON field. A nested model has a nested map."""
 
 

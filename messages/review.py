@@ -1,5 +1,7 @@
 """Messages about reviews of patients' records, and about law enforcement cases (rules 24 and 51–56)."""
 
+from typing import override
+
 from messages.message import Message, OrBlank, Reference, ShortLine, Timestamp, codes, person, publishes
 from messages.patient import NamedPatient
 from messages.results import DisallowedQuery, OnePatient
@@ -76,6 +78,7 @@ class ReviewCaseClosed(AboutCase):
     refusals = codes("account_not_active", "case_not_open")
 
     @property
+    @override
     def is_withdrawal(self) -> bool:
         """Return True, because the message only takes access away."""
         return True

@@ -10,7 +10,7 @@ from typing import Any
 from messages.answer import status_of
 from messages.earlier_digest import parse_digest_row
 
-Facts = Mapping[str, Any]
+type Facts = Mapping[str, Any]
 
 _REMOVED_VARIABLES: Mapping[str, tuple[str, ...]] = {
     "account.deactivated": ("until",),

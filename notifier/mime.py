@@ -11,16 +11,19 @@ from email.headerregistry import BaseHeader, HeaderRegistry
 from email.message import MIMEPart
 from email.utils import quote
 from functools import lru_cache
+from typing import override
 
 
 class _CachedHeaders(HeaderRegistry):
     """The library creates a class and parses a Content-Type each time that it needs one. That is most of an email's cost."""
 
     @lru_cache(maxsize=64)  # noqa: B019 - the only instance lives as long as the module
+    @override
     def __getitem__(self, name: str) -> type[BaseHeader]:
         return super().__getitem__(name)
 
     @lru_cache(maxsize=64)  # noqa: B019
+    @override
     def __call__(self, name: str, value: str) -> BaseHeader:
         return super().__call__(name, value)
 

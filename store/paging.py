@@ -17,7 +17,7 @@ class SortColumn(NamedTuple):
     starts_after: Value
 
 
-PageKey = Mapping[str, tuple[str, Value]]
+type PageKey = Mapping[str, tuple[str, Value]]
 """The sort key of a paged query. It maps each parameter to a column, and to the parameter's value for the first page.
 
 For example, ``{"after": SortColumn("no", starts_after=0)}`` passes ``after=0`` first, and then the column ``no`` of each

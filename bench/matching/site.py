@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from dataclasses import dataclass, field, replace
 from datetime import date, timedelta
 from functools import partial
+from itertools import batched
 from pathlib import Path
 from typing import Final
 
@@ -97,9 +98,9 @@ class MatchingSite:
             pass
 
     async def _submit(self, records: Sequence[Record]) -> None:
-        for start in range(0, len(records), _FILE_RECORDS):
+        for batch in batched(records, _FILE_RECORDS):
             name, fills = f"FILE-{len(self._prescribed)}", []
-            for one in records[start : start + _FILE_RECORDS]:
+            for one in batch:
                 fills.append((one, self._fill(one, _dea_number(10 + len(self._prescribed)))))
             await self._send_file(name, fills, hours_ago=6)
         assert await self.office.count("dispensations") == len(self._prescribed), "a record was refused"

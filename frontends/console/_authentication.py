@@ -14,7 +14,7 @@ from workers.settings.web import Right
 
 _FORM_BYTES_MAX = 64 * 1024
 
-Handler = Callable[[ConsoleContext], Awaitable[Response]]
+type Handler = Callable[[ConsoleContext], Awaitable[Response]]
 
 
 def require_permission(

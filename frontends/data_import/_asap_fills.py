@@ -7,7 +7,7 @@ from datetime import datetime, tzinfo
 from functools import cached_property
 from itertools import chain, groupby, islice
 from operator import attrgetter
-from typing import IO, Any, Final
+from typing import IO, Any, Final, override
 
 from frontends.data_import._fill_rows import CREATED_SEPARATOR, EXTRACTED_AT_INDEX, BatchHeader, FillRow
 from frontends.data_import.batches import (
@@ -94,9 +94,11 @@ class _CellsOfRecord(Sequence[str]):
             cells[EXTRACTED_AT_INDEX] += CREATED_SEPARATOR + min(self._created_at, now()).isoformat()
         return cells
 
+    @override
     def __getitem__(self, index: Any) -> Any:
         return self._cells[index]
 
+    @override
     def __len__(self) -> int:
         return len(COLUMNS)
 

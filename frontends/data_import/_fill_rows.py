@@ -2,7 +2,7 @@
 
 from datetime import date, datetime
 from functools import cached_property
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 from frontends.data_import.batches import (
     SourceRow,
@@ -22,6 +22,7 @@ class _FillSheet(Sheet):
     """The table of fills. It has no model for a row, because that would take most of the time of an import."""
 
     @cached_property
+    @override
     def columns(self) -> tuple[Column, ...]:
         """Return all columns, in the order of an export."""
         types = dict.fromkeys(fill_columns.DATES, date) | {EXTRACTED_AT: datetime}

@@ -125,7 +125,7 @@ class FileSurvey:
     has_refused_rows: bool = False
 
 
-SurveyWatcher = Callable[[Path, IO[bytes], Iterable[Any]], Iterable[Any]]
+type SurveyWatcher = Callable[[Path, IO[bytes], Iterable[Any]], Iterable[Any]]
 """Passes on all rows of an open file while its sample is drawn, for example to show the progress."""
 
 

@@ -9,7 +9,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
 from datetime import datetime
 from functools import cache
-from typing import Any, Final
+from typing import Any, Final, override
 
 from frontends.data_import.batches import ReadBatch, SourceRow
 from frontends.data_import.profile import EMPTY, UNDERSTOOD, UNUSABLE
@@ -49,7 +49,7 @@ _FIELD_POSITIONS: Final = {column: (_SEGMENTS.index(field[:3]), int(field[3:])) 
 _EXTRA_COLUMNS: Final = COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]
 """The columns that have no ASAP field, so that only a spreadsheet can have them."""
 
-_Segments = tuple[Sequence[str], ...]
+type _Segments = tuple[Sequence[str], ...]
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +66,7 @@ class _CachingCollector(ErrorCollector):
         super().__init__(rules)
         self._cache: dict[tuple[str, str], _FaultWithCase | None] = {}
 
+    @override
     def note(self, finding: Finding, line: int, *, of: Subject = "record", **_: Any) -> Fault | None:
         """Return the validation error for this check and field, or None if the site has turned the check off."""
         key = (finding.check, finding.field)

@@ -9,7 +9,7 @@ from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass, replace
 from operator import attrgetter
 from pathlib import Path
-from typing import Final
+from typing import Final, override
 
 from frontends.command_support.files import check_readable
 from frontends.command_support.terminal import print_stderr
@@ -42,6 +42,7 @@ class Counts:
     skipped: int = 0
     """Those of the repeated rows that were not compared with the database, because an earlier run has handled them."""
 
+    @override
     def __str__(self) -> str:
         terms = [f"{self.stored:,} accepted", f"{self.repeated - self.superseded - self.skipped:,} unchanged"]
         if self.superseded:

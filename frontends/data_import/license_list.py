@@ -3,6 +3,7 @@
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, replace
+from itertools import batched
 
 from frontends.command_support.terminal import print_stderr
 from frontends.data_import.batches import ReadBatch
@@ -47,10 +48,8 @@ class LicenseListRun:
 
     async def settle(self, sender: BatchSender) -> None:
         """Report the rejected rows, and let the waiting ones take effect in steps, unless the list is implausible."""
-        for start in range(0, len(self._rejected), ROWS_MAX):
-            await self._take_step(
-                sender, ImportLicensesFinished(rejected=tuple(self._rejected[start : start + ROWS_MAX]))
-            )
+        for batch in batched(self._rejected, ROWS_MAX):
+            await self._take_step(sender, ImportLicensesFinished(rejected=batch))
         remaining_to_confirm = self.confirmed
         while True:
             step = await self._take_step(sender, ImportLicensesFinished(confirmed=remaining_to_confirm))

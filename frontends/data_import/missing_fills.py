@@ -7,7 +7,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass
 from datetime import date
-from typing import Final
+from typing import Final, override
 
 from messages.import_ import PharmacyMonth
 from messages.values.date_display import format_date
@@ -44,6 +44,7 @@ class _FillCounts:
     def is_gap(self) -> bool:
         return self.missing >= _GAP_FILLS_MIN and exceeds_threshold(self.missing, self.total)
 
+    @override
     def __str__(self) -> str:
         return f"{self.missing:,} of {self.total:,}"
 

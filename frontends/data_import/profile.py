@@ -20,7 +20,7 @@ EMPTY: Final = "empty"
 UNUSABLE: Final = "unusable"
 _CELL_STATES: Final = (UNDERSTOOD, EMPTY, UNUSABLE)
 """A fault may have one of these as its code. Any other fault makes its cell unusable, unless the cell is empty."""
-_RowFault = tuple[SourceRow, FieldFault]
+type _RowFault = tuple[SourceRow, FieldFault]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final, Literal, NamedTuple, get_args, get_origin
+from typing import Final, Literal, NamedTuple, get_args, get_origin, override
 
 from frontends.command_support.errors import WrongUse
 from frontends.data_import.batches import FileSurvey
@@ -40,6 +40,7 @@ class Stop:
     problem: str
     mapping: Sequence[str]
 
+    @override
     def __str__(self) -> str:
         repair = "Request a corrected file."
         if self.mapping:

@@ -38,7 +38,7 @@ from messages.values.identifier_systems import DEA, NPI
 from messages.values.identifiers import npi_is_valid
 from store.fill_rows import normalize_prescription_number
 
-Json = dict[str, JsonValue]
+type Json = dict[str, JsonValue]
 
 PDMP_DEFINITIONS: Final = "http://hl7.org/fhir/us/pdmp/StructureDefinition/pdmp-"
 PMIX_CODES: Final = "http://terminology.hl7.org/CodeSystem/PMIX"

@@ -19,7 +19,7 @@ from messages.message import Message, class_prefix, kinds
 from notifier.pages import PAGES, SECRET_PAGES
 from workers.broker.topology import EVENTS, INBOUND
 
-Document = dict[str, Any]
+type Document = dict[str, Any]
 
 _REFERENCE = "#/components/schemas/{model}"
 _API_DESCRIPTION = (

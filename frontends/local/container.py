@@ -27,7 +27,7 @@ HOST = "127.0.0.1"
 ENGINE_SECONDS = 2  # if Docker does not respond within this time, it counts as absent
 READY_SECONDS = 90
 
-ReadinessProbe = Callable[[str, int], bool]
+type ReadinessProbe = Callable[[str, int], bool]
 """A readiness probe: takes a host and a port, and returns whether the server responds."""
 
 

@@ -26,7 +26,7 @@ from messages.history_report import (
     Fill,
 )
 
-_Product = tuple[object, ...]
+type _Product = tuple[object, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,7 +14,7 @@ from handlers.program.dates import format_count
 from messages.history_report import HistoryReport, Identity, ListedPerson, ReportedPatient, Similar
 from messages.values.date_display import format_date, format_datetime, format_time
 
-Named = Identity | ListedPerson | ReportedPatient | Similar
+type Named = Identity | ListedPerson | ReportedPatient | Similar
 
 _ATTRIBUTE_LABELS: Final = {
     "birth date": "date of birth",

@@ -3,6 +3,7 @@
 import asyncio
 import hashlib
 from dataclasses import dataclass, field
+from itertools import batched
 from pathlib import Path
 from typing import Final
 
@@ -94,8 +95,8 @@ class FolderCopier:
         try:
             hashes = sorted(await asyncio.to_thread(documents.list_hashes, self.folder) - self._settled)
             problems = []
-            for start in range(0, len(hashes), HASHES_MAX):
-                problems += await self._copy_missing(tuple(hashes[start : start + HASHES_MAX]))
+            for batch in batched(hashes, HASHES_MAX):
+                problems += await self._copy_missing(batch)
         except Transient as error:  # Outages have their own alerts.
             log.warning("documents_not_copied", error=type(error).__name__)
             return

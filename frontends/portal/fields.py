@@ -7,7 +7,7 @@ import re
 from collections.abc import Mapping
 from dataclasses import KW_ONLY, dataclass, field
 from datetime import date
-from typing import Any, ClassVar
+from typing import Any, ClassVar, override
 
 from frontends.portal.form_data import SECRET_INPUT_PREFIX, FormData, Upload
 from frontends.portal.text_input import parse_addresses
@@ -83,11 +83,13 @@ class Text(Field):
     """Answers that the browser offers. Any other is accepted too."""
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error for an empty field. For a name, it says what to do if a person has only one name."""
         advice = _IF_ONE_NAME.get(self.name.rpartition(".")[2])
         return f"{super().if_missing} {advice}" if advice else super().if_missing
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return the text. Remove the display name before an email address, and the tabs in a pasted line."""
         text = super().read(posted)
@@ -107,6 +109,7 @@ class Hidden(Field):
     widget = "hidden"
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error for a form that was changed."""
         return "This form is incomplete. Please reload the page."
@@ -120,10 +123,12 @@ class Password(Field):
     autocomplete: str = "current-password"
 
     @property
+    @override
     def input_name(self) -> str:
         """Return a name that marks the value as secret."""
         return SECRET_INPUT_PREFIX + self.name
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return the text with its spaces."""
         text = posted.get(self.input_name)
@@ -140,10 +145,12 @@ class LinkSecret(Field):
     label: str = "Link from the email"
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error for a missing link."""
         return "Copy the entire link from the email and paste it here."
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return the secret alone."""
         secret = posted.get(self.name).strip().rpartition("#")[2]
@@ -162,10 +169,12 @@ class Choice(Field):
     is_multiple: bool = False
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error if nothing is chosen."""
         return describe_missing_value(self.label, "Select")
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return what was chosen. Anything that was not offered counts as nothing."""
         chosen = [value for value in self.options if value in posted.texts.getlist(self.name)]
@@ -173,6 +182,7 @@ class Choice(Field):
             return None
         return chosen if self.is_multiple else chosen[0]
 
+    @override
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return one input for each chosen value."""
         chosen = value if self.is_multiple else [value]
@@ -186,14 +196,17 @@ class Checkbox(Field):
     widget = "checkbox"
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error if the box is empty."""
         return f"To continue, check the box labeled “{self.label}”."
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return True, or None."""
         return bool(posted.get(self.name)) or None
 
+    @override
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return the input if the box is checked."""
         return [(self.name, "yes")] if value else []
@@ -208,6 +221,7 @@ class Date(Field):
     is_own_birthday: bool = False
     """Whether the browser may autofill the user's own date of birth."""
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return the date."""
         box_texts = [posted.get(f"{self.name}-{part}").strip() for part in _DATE_PARTS]
@@ -227,6 +241,7 @@ class Date(Field):
         except ValueError:
             raise Mistake("Enter a valid date, with the month before the day.") from None
 
+    @override
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return the three parts."""
         return [(f"{self.name}-{part}", str(getattr(value, part))) for part in _DATE_PARTS]
@@ -244,10 +259,12 @@ class File(Field):
     is_sent: bool = False
 
     @property
+    @override
     def if_missing(self) -> str:
         """Return the error if there is no file."""
         return "Choose a file."
 
+    @override
     def read(self, posted: FormData) -> Upload | None:
         """Return the file."""
         upload = posted.files.get(self.name)

@@ -19,7 +19,7 @@ from frontends.server_common import reports
 from messages.message import kinds
 from messages.session import Right, SessionLaunched, SignedIn
 
-Handler = Callable[[RequestContext], Awaitable[Response]]
+type Handler = Callable[[RequestContext], Awaitable[Response]]
 Audience = Right | Literal["anyone", "signed_in", "account"]
 """Who may open a page: users with a permission, anyone, anyone who is signed in, or users with an approved account."""
 

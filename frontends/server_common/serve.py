@@ -9,6 +9,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from ipaddress import IPv4Network
 from pathlib import Path
+from typing import override
 
 import structlog
 import uvicorn
@@ -34,6 +35,7 @@ class _Server(uvicorn.Server):
     """A server that leaves the signals to the process."""
 
     @contextmanager
+    @override
     def capture_signals(self) -> Iterator[None]:
         """Do nothing. The process stops the server."""
         yield
@@ -42,6 +44,7 @@ class _Server(uvicorn.Server):
 class _Protocol(H11Protocol):
     """Close connections whose client sends nothing. They would use up the file descriptors of the process."""
 
+    @override
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]
         """Watch the new connection."""
         super().connection_made(transport)

@@ -19,8 +19,8 @@ from workers.infrastructure.service_loop import wait_for_any
 
 log = structlog.get_logger("pmp.web")
 
-Work = Coroutine[None, None, None]
-ReportEnd = Callable[[str], Awaitable[object]]
+type Work = Coroutine[None, None, None]
+type ReportEnd = Callable[[str], Awaitable[object]]
 
 _REPORT_SECONDS: Final = 10.0
 """The time limit for reporting the cause. The restart matters more than the report."""

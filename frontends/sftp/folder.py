@@ -12,7 +12,7 @@ import unicodedata
 from collections.abc import AsyncIterator, Callable
 from dataclasses import dataclass
 from datetime import datetime
-from typing import Final, NoReturn, cast
+from typing import Final, NoReturn, cast, override
 
 import asyncssh
 import structlog
@@ -78,6 +78,7 @@ class UploadFolder(asyncssh.SFTPServer):
         self.is_answering = False
         """Whether a request of the client is being handled. Otherwise, a call comes from asyncssh's own cleanup."""
 
+    @override
     async def open(self, path: bytes, pflags: int, _attrs: SFTPAttrs) -> Upload:
         """Begin an upload, provided that RabbitMQ is available and accepts the client's user."""
         if not pflags & asyncssh.FXF_WRITE:
@@ -96,6 +97,7 @@ class UploadFolder(asyncssh.SFTPServer):
             self._spool.remove(earlier)
         return upload
 
+    @override
     def write(self, file_obj: object, offset: int, data: bytes) -> int:
         """Write a chunk of a file. After one failure the file is never sent, although clients still close it."""
         upload = cast(Upload, file_obj)
@@ -113,6 +115,7 @@ class UploadFolder(asyncssh.SFTPServer):
         upload.has_failed = False
         return len(data)
 
+    @override
     async def close(self, file_obj: object) -> None:
         """Store a file durably before replying. asyncssh also calls this when a session breaks, and then the file is dropped."""
         upload = cast(Upload, file_obj)
@@ -132,6 +135,7 @@ class UploadFolder(asyncssh.SFTPServer):
         if self.is_answering:
             raise SFTPFailure("The file is incomplete and was not submitted. Please upload it again.")
 
+    @override
     async def rename(self, oldpath: bytes, newpath: bytes) -> None:
         """Rename a file. A temporary file that gets its final name is complete. A submitted one is not sent again."""
         old_name, new_name = self._file_name(oldpath), self._file_name(newpath)
@@ -148,6 +152,7 @@ class UploadFolder(asyncssh.SFTPServer):
 
     posix_rename = rename
 
+    @override
     def remove(self, path: bytes) -> None:
         """Delete a temporary file. Clients may do that, because an abandoned upload would otherwise raise an operator alert."""
         name = self._file_name(path)
@@ -160,15 +165,18 @@ class UploadFolder(asyncssh.SFTPServer):
         else:
             raise _no_such_file_error()
 
+    @override
     def mkdir(self, path: bytes, _attrs: SFTPAttrs) -> None:
         """Succeed for the state's folder, because senders' scripts often create it first."""
         if not self._is_state_folder(_normalize_path(path)):
             raise self._wrong_folder_error()
 
+    @override
     def realpath(self, path: bytes) -> bytes:
         """Return the absolute form of a path."""
         return _normalize_path(path)
 
+    @override
     def stat(self, path: bytes) -> SFTPAttrs:
         """Return the attributes of a folder, or of one of the client's own files."""
         absolute_path = _normalize_path(path)
@@ -183,10 +191,12 @@ class UploadFolder(asyncssh.SFTPServer):
 
     lstat = stat
 
+    @override
     def fstat(self, file_obj: object) -> SFTPAttrs:
         """Return the attributes of an open file."""
         return self._attributes(cast(Upload, file_obj))
 
+    @override
     async def scandir(self, path: bytes) -> AsyncIterator[SFTPName[bytes]]:
         """List the state's folder, or the client's own files in it."""
         absolute_path = _normalize_path(path)
@@ -198,6 +208,7 @@ class UploadFolder(asyncssh.SFTPServer):
         else:
             raise SFTPNoSuchFile(self._wrong_folder_error().reason)
 
+    @override
     def exit(self) -> None:
         """Delete what is still open, and leave the temporary files to the client's next session."""
         for upload in self._size_limits:

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import AsyncIterator, Mapping, Sequence
 from contextlib import asynccontextmanager
 from dataclasses import dataclass, field
-from typing import Final
+from typing import Final, override
 
 import asyncssh
 import structlog
@@ -68,6 +68,7 @@ class _Client(asyncssh.SSHServer):
         self._passwords: dict[str, str] = {}
         """The password that RabbitMQ has accepted from this connection, by login."""
 
+    @override
     def connection_made(self, conn: asyncssh.SSHServerConnection) -> None:
         self._connection = conn
         peer = conn.get_extra_info("peername")
@@ -80,6 +81,7 @@ class _Client(asyncssh.SSHServer):
         ):
             conn.abort()
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         if isinstance(exc, asyncssh.KeyExchangeFailed):
             version = self._connection.get_extra_info("client_version", "")
@@ -87,12 +89,15 @@ class _Client(asyncssh.SSHServer):
         self._connections.open.discard(self._connection)
         self._connections.by_address -= Counter([self._address])
 
+    @override
     def password_auth_supported(self) -> bool:
         return True
 
+    @override
     def public_key_auth_supported(self) -> bool:
         return True
 
+    @override
     async def validate_password(self, username: str, password: str) -> bool:
         try:
             await self._services.courier.log_in(strip_login_suffix(username), password, self._address)
@@ -108,12 +113,14 @@ class _Client(asyncssh.SSHServer):
         self._passwords[strip_login_suffix(username)] = password
         return True
 
+    @override
     def validate_public_key(self, username: str, key: asyncssh.SSHKey) -> bool:
         client = self._clients.get(strip_login_suffix(username))
         return client is not None and any(
             key.public_data == authorized_key.public_data for authorized_key in client.keys
         )
 
+    @override
     def session_requested(self) -> tuple[asyncssh.SSHServerChannel[bytes], SftpSession]:
         # Use the name of the completed login. Before that, a client may offer other people's names and public keys.
         login = strip_login_suffix(self._connection.get_extra_info("username"))

@@ -3,7 +3,7 @@
 The ``UploadFolder`` implements the SFTP operations. It submits a file only if the client itself has closed it.
 """
 
-from typing import Final
+from typing import Final, override
 
 import asyncssh
 from asyncssh.packet import SSHPacket
@@ -44,6 +44,7 @@ class _RequestHandler(SFTPServerHandler):
         super().__init__(folder, reader, writer, _SFTP_VERSION)
         self._folder = folder
 
+    @override
     async def _process_packet(self, pkttype: int, pktid: int, packet: SSHPacket) -> None:
         # While this is set, the folder treats a ``close`` as the client's own.
         self._folder.is_answering = True
@@ -60,10 +61,12 @@ class SftpSession(SSHServerStreamSession[bytes]):
         super().__init__(None)
         self._folder = folder
 
+    @override
     def subsystem_requested(self, subsystem: str) -> bool:
         """Accept only SFTP."""
         return subsystem == "sftp"
 
+    @override
     def session_started(self) -> None:
         """Begin to answer requests."""
         self._folder.connection.create_task(self._serve())
@@ -82,6 +85,7 @@ class SftpSession(SSHServerStreamSession[bytes]):
 class _ResponseWriter(asyncssh.SSHWriter[bytes]):
     """Ends a session with the exit status 0. Without one, OpenSSH's ``scp`` reports a failure after a good upload."""
 
+    @override
     def close(self) -> None:
         channel = self.channel
         assert isinstance(channel, asyncssh.SSHServerChannel)

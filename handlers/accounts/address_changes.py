@@ -54,7 +54,7 @@ _LINK_NOT_VALID = Refuse(
     "Please request a new link (rule 22).",
     field="token",
 )
-_LinkAndPassword = tuple[Link, CheckedPassword | None]
+type _LinkAndPassword = tuple[Link, CheckedPassword | None]
 
 
 def prepare_address_change(message: AccountEmailChangeRequested, context: PrepareContext) -> _LinkAndPassword:

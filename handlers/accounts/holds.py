@@ -21,7 +21,7 @@ from store.accounts import accounts, credentials, license_holds, license_lists, 
 from store.accounts.credentials import HeldCredential
 from store.accounts.license_holds import Hold, PendingRows
 
-Apply = Callable[[Context, Iterable[HeldCredential]], Awaitable[object]]
+type Apply = Callable[[Context, Iterable[HeldCredential]], Awaitable[object]]
 """Suspends or reinstates the accounts that have these credentials."""
 Effect = Literal["suspended", "reinstated", "unconfirmed", "pending"]
 _KIND: Final = "csp"

@@ -6,7 +6,7 @@ impossible value, is left out of the row with a warning, unless the account cann
 
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import date, datetime
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 from handlers.accounts.license_scopes import inherit_license_status
 from handlers.accounts.numbers import add_dea_number
@@ -302,9 +302,11 @@ async def _build_registration_form(context: AnyContext, row: ImportedAccount, ro
 class _SilentContext(Context):
     """A context from which nothing is sent."""
 
+    @override
     def notify(self, *_: object, **__: object) -> None:
         """Send no email."""
 
+    @override
     def publish(self, *_: object, **__: object) -> None:
         """Send no event."""
 

@@ -36,7 +36,7 @@ from store.dispensing.treatment_statuses import PROGRAM
 from store.history import query_origins
 from store.reviews import additional_dea_numbers
 
-Lines = Sequence[Sequence[str] | None]
+type Lines = Sequence[Sequence[str] | None]
 """The cells of some rows. None stands for a row that cannot be written, because no fill names its patient."""
 _PATIENT_FIELDS: Final = tuple(IdentifyingFacts.model_fields)
 _LOOKUP_COLUMNS: Final = (

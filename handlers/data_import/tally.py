@@ -16,7 +16,7 @@ from messages.import_ import FillsContained, ImportedRows, ImportStarted, Refuse
 from messages.sheets.left_out import build_dropped_cell_warning, list_dropped_cells
 from store.data_import import imports
 
-Warnings = AsyncIterator[tuple[int, FieldFault]]
+type Warnings = AsyncIterator[tuple[int, FieldFault]]
 """Each warning with the position of its row in the batch."""
 
 

@@ -13,7 +13,7 @@ from handlers.digest._rows import SectionRows
 from handlers.digest._section import AddDetails, Find, IsSlow, Recheck, Section
 from handlers.registry import feature_modules
 
-_LoadTasks = Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]
+type _LoadTasks = Callable[[DigestContext], Awaitable[Iterable[DigestEntry]]]
 
 _registered: list[Section] = []
 

@@ -12,7 +12,7 @@ from handlers.digest._entry import DigestEntry, to_entry
 ROWS_MAX = 50
 """The number of rows that a section formats at once, and that the support staff's list shows."""
 
-LoadEntries = Callable[[int, int], Awaitable[Sequence[DigestEntry]]]
+type LoadEntries = Callable[[int, int], Awaitable[Sequence[DigestEntry]]]
 """Return a part of a section's rows, given how many rows to skip and how many to return at most."""
 
 

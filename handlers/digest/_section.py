@@ -17,10 +17,10 @@ from handlers.digest._context import DigestContext
 from handlers.digest._entry import DigestEntry
 from handlers.digest._rows import SectionRows
 
-Find = Callable[[DigestContext], Awaitable[SectionRows]]
-IsSlow = Callable[[DigestContext], Awaitable[bool]]
-AddDetails = Callable[[DigestContext, DigestEntry], Awaitable[DigestEntry]]
-Recheck = Callable[[DigestContext, Sequence[DigestEntry]], Awaitable[SectionRows]]
+type Find = Callable[[DigestContext], Awaitable[SectionRows]]
+type IsSlow = Callable[[DigestContext], Awaitable[bool]]
+type AddDetails = Callable[[DigestContext, DigestEntry], Awaitable[DigestEntry]]
+type Recheck = Callable[[DigestContext, Sequence[DigestEntry]], Awaitable[SectionRows]]
 
 
 @dataclass(frozen=True, slots=True)

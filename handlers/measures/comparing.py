@@ -18,7 +18,7 @@ from store.measures.figures import Recipient
 _PEERS_MIN: Final = 11  # as in published statistics: the median of fewer says too much about individual colleagues
 _NO_SPECIALTY: Final = frozenset({"", "na", "none", "other", "unknown"})
 
-Member = tuple[Recipient, PrescriberFigures]
+type Member = tuple[Recipient, PrescriberFigures]
 """A prescriber's account and statistics."""
 
 

@@ -28,7 +28,7 @@ from store.measures import reading
 from store.measures.reading import Account, Window
 from store.reviews.treatments import to_month_number
 
-_Cells = dict[CellKey, Cell]
+type _Cells = dict[CellKey, Cell]
 _ACCOUNTS_PER_PAGE: Final = 500
 _MONTHS_PER_QUARTER: Final = 3
 _MONTH_NUMBERS: Final = range(1, 13)

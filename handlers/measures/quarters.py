@@ -4,7 +4,7 @@ import re
 from dataclasses import dataclass
 from datetime import date, timedelta
 from functools import cached_property
-from typing import Final
+from typing import Final, override
 
 from messages.errors import Invalid
 
@@ -35,6 +35,7 @@ class Quarter:
         """Return the quarter that contains this day."""
         return cls(day.year, (day.month + 2) // 3)
 
+    @override
     def __str__(self) -> str:
         return f"{self.year}-Q{self.number}"
 

@@ -10,7 +10,7 @@ from messages.errors import Permanent
 
 Column = Literal["all", "medicaid"]
 """Each measure is counted for all fills, and again for those that Medicaid paid for."""
-Number = int | Decimal
+type Number = int | Decimal
 
 
 class NotMeasurable(Permanent):

@@ -13,7 +13,7 @@ from handlers.measures.results import MEASURES, Cell, Column, Measure, Number
 
 PEOPLE_MIN: Final = 11
 """The cell suppression policy of the Centers for Medicare & Medicaid Services publishes no cell of 1 to 10 people."""
-CellKey = tuple[str, Column]
+type CellKey = tuple[str, Column]
 """The key of a cell: the measure's name and the column."""
 
 

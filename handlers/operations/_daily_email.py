@@ -25,7 +25,7 @@ _URGENT_ROWS_MAX: Final = 10
 _NEW_ROWS_MIN: Final = 3
 """This many of a section's ``TOP_ROWS`` other rows are kept for new ones, because part of a backlog becomes late every day."""
 
-Variables = dict[str, JsonValue]
+type Variables = dict[str, JsonValue]
 
 
 class _Position(NamedTuple):

@@ -22,7 +22,7 @@ from store.operations import digest_sections
 Highlight = Literal["urgent", "newly late", "new", "late"]
 """Why a row stands out. A row that was late before is only marked, and keeps its place among the rest."""
 
-HighlightCounts = Counter[Highlight | None]
+type HighlightCounts = Counter[Highlight | None]
 """How many items have each highlight. None counts those that have none."""
 
 _RANKS: Final[Mapping[Highlight | None, int]] = {"urgent": 0, "newly late": 1, "new": 2, "late": 3, None: 3}
@@ -38,7 +38,7 @@ class _Listing(NamedTuple):
     """The ISO date of the email in which the item, or its latest event, first appeared."""
 
 
-Listings = Mapping[str, _Listing]
+type Listings = Mapping[str, _Listing]
 """The items of a section in one email, by their ``DigestEntry.identity``."""
 
 

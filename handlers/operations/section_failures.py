@@ -18,7 +18,7 @@ from store.engines.reading import NeedsWriter
 from store.engines.savepoints import resume_after_failure
 from store.operations import digest_sections, failures
 
-_MissedEmails = Mapping[str, Mapping[date, date]]
+type _MissedEmails = Mapping[str, Mapping[date, date]]
 """Each section's ``DigestContext.missed_emails``, by its key.
 
 For example, a section that failed on Tuesday and on Wednesday has ``{Tuesday: Monday, Wednesday: Monday}``, so its news in

@@ -15,7 +15,7 @@ _DELAY: Final = timedelta(minutes=2)
 """An email waits this long for the operator's next discard."""
 _SUBMISSIONS_MAX: Final = 25
 
-_Variables = dict[str, Any]
+type _Variables = dict[str, Any]
 
 
 async def email_submitters(context: AnyContext, follow_up: FollowUp) -> None:

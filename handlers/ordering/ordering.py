@@ -30,7 +30,7 @@ from store.operations import message_history
 
 SUPERSEDED: Final = "superseded"
 
-_Superseded = Mapping[Decision, StoredDecision]
+type _Superseded = Mapping[Decision, StoredDecision]
 """Each superseded decision of a message, with the later one."""
 
 

@@ -35,9 +35,9 @@ _HOLDERS_MAX: Final = 5
 """If more people with one birth date share a number, the number is a placeholder."""
 _PHONE_FIELD: Final = "PAT17"
 
-KeyAndZip = tuple[str, str]
+type KeyAndZip = tuple[str, str]
 """A patient key and a ZIP code. Together they identify one person."""
-_RowsByClue = Mapping[str, list[BlockingKey]]
+type _RowsByClue = Mapping[str, list[BlockingKey]]
 
 
 @dataclass(frozen=True, slots=True)

@@ -23,7 +23,7 @@ from store.reviews.treatments import RecordKey
 
 Origin = Literal["new", "before_upgrade", "imported"]
 """Where a fill came from. Only a new fill causes an email, and imported fills alone cause no alert at all."""
-_Run = Sequence[Level]
+type _Run = Sequence[Level]
 """The levels of consecutive days on which the threshold is reached."""
 
 

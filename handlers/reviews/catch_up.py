@@ -20,7 +20,7 @@ from store.reviews import catch_up, changed_drugs, reviews, treatments
 from store.reviews.catch_up import DispenserRecount, FlaggingPosition
 from store.reviews.changed_drugs import DrugRecount
 
-_Write = Callable[[Transaction], Awaitable[None]]
+type _Write = Callable[[Transaction], Awaitable[None]]
 
 _DEA_NPI_PAIRS_PER_STEP = 200
 """The pairs of a prescriber's DEA number and NPI that one step matches with the accounts, while other writers wait."""

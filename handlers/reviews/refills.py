@@ -47,7 +47,7 @@ _CONTINUATION_SUPPLY_DAYS_MIN: Final = 14
 _CANDIDATES_MAX: Final = 16
 """A fill is compared with at most this many running supplies. Someone may report 50,000 fills for one name."""
 
-_GroupKey = tuple[object, ...]
+type _GroupKey = tuple[object, ...]
 """The values that a group of similar supplies has in common."""
 
 

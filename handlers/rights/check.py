@@ -19,7 +19,7 @@ from messages.message import Message
 from messages.rights import Standing
 from store.accounts import suspensions
 
-Check = Callable[[AnyContext, str, str], Awaitable[object]]
+type Check = Callable[[AnyContext, str, str], Awaitable[object]]
 """Takes the acting person's ID or address and the name of its field. It only reads, and raises ``Refuse`` or ``Defer``."""
 
 _CHECK_BY_REQUIRED_ROLE: Final[Mapping[Standing, Check | None]] = MappingProxyType({

@@ -14,7 +14,7 @@ from handlers.outcomes import Defer, Refuse
 from handlers.rights.check import check_person
 from store.history import requests
 
-CheckRepeat = Callable[[AnyContext, Mapping[str, JsonValue]], Awaitable[None]]
+type CheckRepeat = Callable[[AnyContext, Mapping[str, JsonValue]], Awaitable[None]]
 """Takes the stored result of the first answer, and raises ``Refuse`` if that no longer holds. It must write nothing.
 
 ``prepared`` in its context is a ``Refuse`` if the repeated message was refused while it was prepared.

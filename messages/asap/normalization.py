@@ -21,7 +21,7 @@ BLANKS: Final = " \t\u00a0"
 _INTEGER_WITH_DECIMALS: Final = re.compile(r"([0-9]+)\.0+")
 _PHONE: Final = re.compile(r"(?:\+?1[ .-]?)?\(?([0-9]{3})\)?[ ./-]{0,3}([0-9]{3})[ .-]{0,3}([0-9]{4})")
 
-Fold = Callable[[str], str]
+type Fold = Callable[[str], str]
 """A function that normalizes one value."""
 
 

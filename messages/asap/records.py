@@ -47,9 +47,9 @@ from messages.asap.values import Memo, Pharmacy, Record, Status, iso_date
 
 STATUSES: Final[dict[str, Status]] = {"00": "new", "01": "revise", "02": "void"}
 
-Checked = tuple[Sequence[str], tuple[Finding, ...]]
+type Checked = tuple[Sequence[str], tuple[Finding, ...]]
 """The fields of a segment, and the findings in them."""
-_FindingsByLine = list[tuple[int, tuple[Finding, ...]]]
+type _FindingsByLine = list[tuple[int, tuple[Finding, ...]]]
 """The findings of each segment, with the segment's number in the file."""
 
 

@@ -13,10 +13,10 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import chain, pairwise
 from typing import Final, Literal
 
-Cells = list[str]
+type Cells = list[str]
 Ending = Literal["line_break", "none", "open_quotation"]
 """How a row ends: with a line break, with the end of the file, or inside a quoted value."""
-RawRow = tuple[int, Cells, Ending]
+type RawRow = tuple[int, Cells, Ending]
 """A row's first line number, its raw cells, and how it ends."""
 
 _BLOCK_ROWS: Final = 250

@@ -6,7 +6,7 @@ gigabytes there. It also silently skips a row or a cell that is out of order, an
 
 import string
 import zipfile
-from typing import IO, Any, Final, NoReturn
+from typing import IO, Any, Final, NoReturn, override
 from xml.parsers.expat import ExpatError, ParserCreate
 
 from messages.errors import Malformed
@@ -34,6 +34,7 @@ class WorkbookArchive(zipfile.ZipFile):
         self._held_bytes_max = held_bytes_max
         self.scans: dict[str | zipfile.ZipInfo, XmlScan] = {}
 
+    @override
     def open(self, name: str | zipfile.ZipInfo, *args: Any, **options: Any) -> IO[bytes]:
         """Open a file. Raise ``Malformed`` if the workbook would then need too much memory."""
         if name not in self.scans:

@@ -1,6 +1,5 @@
 """Find the bans that are in effect: the licensing offices' sanctions, and administrators' suspensions and revocations."""
 
-import json
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -56,5 +55,5 @@ async def load_suspension_starts(tx: Transaction, account_id: str) -> dict[str, 
 
 async def list_changed(tx: Transaction, account_ids: Collection[str], *, since: datetime) -> set[str]:
     """Return those of the accounts that have an entry in their history since this time."""
-    rows = await tx.rows("bans.changed", account_ids=json.dumps(sorted(account_ids)), since=since)
+    rows = await tx.rows("bans.changed", account_ids=sorted(account_ids), since=since)
     return {row["account_id"] for row in rows}

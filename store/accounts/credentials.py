@@ -1,6 +1,5 @@
 """Store credentials as the state licensing system reports them, and which account holds which (rules 5 and 21)."""
 
-import json
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass, replace
 from datetime import UTC, date, datetime
@@ -193,7 +192,7 @@ async def _keep_stored_spellings(tx: Transaction, statuses: Sequence[CredentialS
     """Return the last status of each number, spelled as it is stored."""
     latest = {(status.stored_kind, status.key): status for status in statuses}
     match_keys = [key for _stored_kind, key in latest]
-    for row in await tx.rows("credentials.stored_forms", match_keys=json.dumps(match_keys)):
+    for row in await tx.rows("credentials.stored_forms", match_keys=match_keys):
         identity = (row["credential"], row["match_key"])
         if identity in latest:
             latest[identity] = replace(latest[identity], number=row["number_key"])
@@ -257,7 +256,7 @@ async def lock_all(
     tx: Transaction, kind: Kind, keys: Sequence[str], scope: str = SHARED_SCOPE
 ) -> dict[str, StoredStatus]:
     """Return the stored statuses by their ``match_key``, and lock them until the transaction ends."""
-    rows = await tx.rows("credentials.lock", credential=build_stored_kind(kind, scope), match_keys=json.dumps(keys))
+    rows = await tx.rows("credentials.lock", credential=build_stored_kind(kind, scope), match_keys=keys)
     return {row["match_key"]: _read_stored_status(kind, scope, row) for row in rows}
 
 

@@ -94,7 +94,7 @@ async def list_doubtful(tx: Transaction, *, unreported_since: date | None) -> li
 
 async def list_for_accounts(tx: Transaction, account_ids: Sequence[str]) -> list[AccountRegistration]:
     """Return the registrations of those accounts that are active."""
-    rows = await tx.rows("license_lists.of_accounts", account_ids=json.dumps(account_ids))
+    rows = await tx.rows("license_lists.of_accounts", account_ids=account_ids)
     return [build_from_row(AccountRegistration, row) for row in rows]
 
 

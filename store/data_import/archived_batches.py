@@ -1,6 +1,5 @@
 """Order the batches of archived ASAP files that are imported with one extract time (rule 49)."""
 
-import json
 from collections.abc import Collection
 from dataclasses import dataclass
 
@@ -32,7 +31,7 @@ async def is_overtaken(tx: Transaction, batch: ArchivedBatch) -> bool:
 
 async def select_later(tx: Transaction, batch: ArchivedBatch, seqs: Collection[int]) -> set[int]:
     """Return those of these messages that contained a later file of the same extract."""
-    rows = await tx.rows("archived_batches.times", seqs=json.dumps(sorted(seqs)))
+    rows = await tx.rows("archived_batches.times", seqs=sorted(seqs))
     return {
         row["seq"] for row in rows if row["extracted_at"] == batch.extracted_at and row["created_at"] > batch.created_at
     }

@@ -1,6 +1,5 @@
 """Read and write what a batch of imported reviews needs, with one statement for all of its rows (rule 130)."""
 
-import json
 from collections.abc import Collection, Mapping
 from typing import NamedTuple
 
@@ -29,13 +28,13 @@ class ReviewKey(NamedTuple):
 
 async def load_reviewers(tx: Transaction, account_ids: Collection[str]) -> dict[str, Reviewer]:
     """Return each of these accounts that exists."""
-    rows = await tx.rows("reviews.of_accounts", ids=json.dumps(sorted(account_ids)))
+    rows = await tx.rows("reviews.of_accounts", ids=sorted(account_ids))
     return {row["account_id"]: Reviewer(row["role"], read_numbers(row)) for row in rows}
 
 
 async def load_keys(tx: Transaction, days: Collection[tuple[str, str]]) -> set[ReviewKey]:
     """Return the stored reviews for these pairs of a patient key and a day."""
-    return {ReviewKey._make(row) for row in await tx.rows("imports.reviews", pairs=json.dumps(sorted(days)))}
+    return {ReviewKey._make(row) for row in await tx.rows("imports.reviews", pairs=sorted(days))}
 
 
 async def insert(

@@ -3,7 +3,6 @@
 An import can be repeated, so this module also finds what an earlier one has stored.
 """
 
-import json
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import date, datetime
@@ -168,7 +167,7 @@ async def dispenser_details(tx: Transaction, dispenser: str) -> DispenserDetails
 
 async def lock_dispensers(tx: Transaction, keys: Collection[str]) -> None:
     """Let no other transaction change these dispensers until this one ends."""
-    await tx.rows("dispensers.lock", dispensers=json.dumps(sorted(keys)))
+    await tx.rows("dispensers.lock", dispensers=sorted(keys))
 
 
 async def close_dispenser(tx: Transaction, dispenser: str, closed_on: date) -> None:

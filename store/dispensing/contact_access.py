@@ -41,7 +41,7 @@ async def load_open_dispensers(tx: Transaction, today: date) -> Mapping[str, set
 async def select_without_active_holder(tx: Transaction, addresses: Iterable[str]) -> list[str]:
     """Return those of these addresses, normalized, that an account may once have had, but no active account has now."""
     keys = sorted(set(map(normalize_address, addresses)))
-    rows = await tx.rows("contact_access.without_active_holder", addresses=json.dumps(keys)) if keys else ()
+    rows = await tx.rows("contact_access.without_active_holder", addresses=keys) if keys else ()
     return [row["address_key"] for row in rows]
 
 

@@ -8,7 +8,6 @@ record and then the void, so the record stays void.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from itertools import zip_longest
 from operator import ne
 from typing import Final, Literal, NamedTuple
 
@@ -103,7 +102,7 @@ def replay(versions: Sequence[Version], late: Version, order: MessageOrder) -> t
     state = RecordState()
     in_effect: list[Version] = []
     ordered = _sort_versions(versions, order)
-    for version, following in zip_longest(ordered, ordered[1:]):
+    for version, following in zip(ordered, [*ordered[1:], None], strict=False):
         is_replaced = following is not None and following.seq == version.seq
         has_missed = version.status == "void" and not is_replaced and _names_former_patient(version, in_effect)
         if version is late:

@@ -28,7 +28,7 @@ class Report(NamedTuple):
 async def record_reports(tx: Transaction, reports: Sequence[Report]) -> None:
     """Advance the day through which each dispenser has reported. Earlier days and unknown numbers are ignored."""
     if reports:
-        await tx.run("dispensers.reported", reports=json.dumps(reports))
+        await tx.run("dispensers.reported", reports=reports)
 
 
 async def page_overdue(
@@ -44,14 +44,14 @@ async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str,
     """Return these dispensers by their key, with everything that decides which days they owe."""
     if not keys:
         return {}
-    rows = await tx.rows("dispensers.with_keys", dispensers=json.dumps(sorted(keys)))
+    rows = await tx.rows("dispensers.with_keys", dispensers=sorted(keys))
     return {history.dispenser: history for history in await read_with_periods(tx, rows)}
 
 
 async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, DispenserHistory]:
     """Do the same as ``load_histories``, but let no other transaction change their gaps until this one ends."""
     if keys:
-        await tx.rows("dispensers.lock", dispensers=json.dumps(sorted(keys)))
+        await tx.rows("dispensers.lock", dispensers=sorted(keys))
     return await load_histories(tx, keys)
 
 
@@ -67,7 +67,7 @@ async def load_incomplete(
 
     Their ``rejected_days`` are not loaded.
     """
-    rows = await tx.rows("dispensers.incomplete", numbers=json.dumps(sorted(numbers)), covered_to=covered_to)
+    rows = await tx.rows("dispensers.incomplete", numbers=sorted(numbers), covered_to=covered_to)
     histories = await read_with_periods(tx, rows, with_rejected_days=False)
     return {row["number"]: history for row, history in zip(rows, histories, strict=True)}
 
@@ -112,7 +112,7 @@ class _ClosedDays(NamedTuple):
 
 async def _load_closed_days(tx: Transaction, keys: Sequence[str]) -> dict[str, _ClosedDays]:
     closed_days = {}
-    for row in await tx.rows("dispensers.closed_weekdays", dispensers=json.dumps(keys)):
+    for row in await tx.rows("dispensers.closed_weekdays", dispensers=keys):
         last_closed_on = date.fromisoformat(row["last_closed_on"]) if row["last_closed_on"] else None
         closed_days[row["dispenser"]] = _ClosedDays(tuple(json.loads(row["closed_weekdays"])), last_closed_on)
     return closed_days
@@ -132,7 +132,7 @@ async def _load_fills_around_open_days(
 async def load_zero_periods(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Period]]:
     """Return the periods of each dispenser's zero reports that come after its last reported day (rule 42)."""
     periods = defaultdict(list)
-    for row in await tx.rows("dispensers.zero_periods", dispensers=json.dumps(sorted(dispensers))):
+    for row in await tx.rows("dispensers.zero_periods", dispensers=sorted(dispensers)):
         periods[row["dispenser"]].append(_read_zero_period(row))
     return periods
 

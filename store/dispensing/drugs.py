@@ -151,7 +151,7 @@ async def load_by_ndc(tx: Transaction, ndcs: Collection[str]) -> Mapping[str, Dr
     An entry for a package takes precedence over its product, and a product over its labeler.
     """
     numbers = sorted(list_entry_numbers(ndcs))
-    rows = await tx.rows("drugs.among", numbers=json.dumps(numbers)) if numbers else ()
+    rows = await tx.rows("drugs.among", numbers=numbers) if numbers else ()
     if not rows and await tx.row("drugs.any") is None:
         return None
     entries = {row["ndc"]: _read_entry_cached(cast("Hashable", row)) for row in rows}
@@ -287,7 +287,7 @@ async def load_contents(tx: Transaction) -> DrugTableContents:
 
 async def load_unmonitored(tx: Transaction, products: Collection[str]) -> dict[str, str]:
     """Return the names of those products that the FDA lists without a monitored substance."""
-    rows = await tx.rows("drugs.unmonitored", numbers=json.dumps(sorted(products))) if products else ()
+    rows = await tx.rows("drugs.unmonitored", numbers=sorted(products)) if products else ()
     return {row["ndc"]: row["name"] for row in rows}
 
 

@@ -37,7 +37,7 @@ async def add(tx: Transaction, dispenser: str, *items: str) -> None:
     """Record decisions about a dispenser, even if they only confirm what is stored."""
     known = await lock(tx, dispenser)
     if not known.issuperset(items):
-        await tx.run("edited_values.set", dispenser=dispenser, edited_values=json.dumps(sorted(known.union(items))))
+        await tx.run("edited_values.set", dispenser=dispenser, edited_values=sorted(known.union(items)))
 
 
 @asynccontextmanager

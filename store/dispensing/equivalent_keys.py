@@ -4,7 +4,6 @@ A pharmacy may identify itself by another of its registered numbers, and its sof
 leading zeros or drop them. The stored record keeps its key.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
@@ -94,7 +93,7 @@ def read_key_columns(key: Mapping[str, Any]) -> FillKey:
 
 async def _load_equivalents(tx: Transaction, keys: Sequence[RecordKey]) -> list[tuple[RecordKey, EquivalentRecord]]:
     asked = [(*key, _list_paddings(FillKey._make(key).prescription_number), index) for index, key in enumerate(keys)]
-    rows = await tx.rows("other_numbers.equivalents", asked=json.dumps(asked)) if keys else ()
+    rows = await tx.rows("other_numbers.equivalents", asked=asked) if keys else ()
     return [(keys[index], EquivalentRecord(*values)) for index, *values in rows]
 
 

@@ -5,7 +5,6 @@ treated as if it were sent under AB1234563. The same holds before the register k
 another number that it knows. All other pharmacies cost no statement here.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
@@ -72,7 +71,7 @@ async def locate_records(tx: Transaction, records: Sequence[SentRecord]) -> list
     if not records:
         return []
     # Otherwise two transactions could store one fill under two numbers.
-    await tx.rows("dispensers.lock", dispensers=json.dumps(sorted({record.dispenser.dispenser for record in records})))
+    await tx.rows("dispensers.lock", dispensers={record.dispenser.dispenser for record in records})
     fills = {_identify_fill(record.content, number) for record in records for number in _list_numbers(record)}
     known = _KnownFills(await number_holders.load_fills(tx, fills))
     located: list[Content | None] = []

@@ -1,6 +1,5 @@
 """Read which records a pharmacy has stored or must correct, without their patients and drugs (rules 42, 47)."""
 
-import json
 from collections.abc import Collection, Sequence
 from datetime import date
 from typing import NamedTuple
@@ -48,7 +47,7 @@ async def load_page(
         from_on=max(from_on.isoformat(), after.filled_on),
         to_on=to_on,
         takes_any_sender=int(senders is None),
-        senders=json.dumps(sorted(senders or ())),
+        senders=sorted(senders or ()),
         owner=owner or "",
         limit=limit,
     )
@@ -57,13 +56,11 @@ async def load_page(
 async def find_first_reportable_day(tx: Transaction, numbers: Collection[str], period: Period) -> date | None:
     """Return the first day of a period on which an active record was filled that is neither exempt nor unreportable."""
     from_on, to_on = period
-    (row,) = await tx.rows(
-        "listed_records.first_reportable_day", numbers=json.dumps(list(numbers)), from_on=from_on, to_on=to_on
-    )
+    (row,) = await tx.rows("listed_records.first_reportable_day", numbers=list(numbers), from_on=from_on, to_on=to_on)
     return date.fromisoformat(row["filled_on"]) if row["filled_on"] else None
 
 
 async def load_uncorrected(tx: Transaction, numbers: Collection[str], *, sender: str) -> list[UncorrectedRecord]:
     """Return the records with an open error under these numbers. Under the empty number, only the sender's count."""
-    rows = await tx.rows("listed_records.uncorrected", numbers=json.dumps(sorted(numbers)), sender=sender)
+    rows = await tx.rows("listed_records.uncorrected", numbers=sorted(numbers), sender=sender)
     return [UncorrectedRecord(*row) for row in rows]

@@ -11,10 +11,10 @@ A number that was never given up has no rows.
 ``dispenser`` is a dispenser's key, except in the table of records, where that column has the number.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import batched
 from typing import Literal, NamedTuple
 
 from store.contract import Row, Transaction
@@ -190,7 +190,7 @@ async def load_histories(tx: Transaction, dispensers: Collection[str]) -> defaul
     histories = defaultdict[str, NumberHistory](NumberHistory)
     if not dispensers:
         return histories
-    for row in await tx.rows("number_holders.of_dispensers", dispensers=json.dumps(sorted(dispensers))):
+    for row in await tx.rows("number_holders.of_dispensers", dispensers=sorted(dispensers)):
         history = histories[row["dispenser"]]
         if row["identifies"] == row["dispenser"]:
             history.identifying.add(row["number"])
@@ -206,7 +206,7 @@ async def _load_history(tx: Transaction, dispenser: str) -> NumberHistory:
 async def load_aliases(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
     """Return the other numbers, current and former, of these numbers' dispensers. One that was never used may be left out."""
     aliases = defaultdict(list)
-    for row in await tx.rows("number_holders.aliases", numbers=json.dumps(sorted(numbers))):
+    for row in await tx.rows("number_holders.aliases", numbers=sorted(numbers)):
         aliases[row["number"]].append(row["other_number"])
     return aliases
 
@@ -220,7 +220,7 @@ async def find_treatment_numbers(tx: Transaction, numbers: Collection[str]) -> s
     A program's former number stays among them after another dispenser has registered it, because the program's software may
     still be using it.
     """
-    rows = await tx.rows("number_holders.treatment_programs", numbers=json.dumps(sorted(numbers)))
+    rows = await tx.rows("number_holders.treatment_programs", numbers=sorted(numbers))
     return {row["number"] for row in rows}
 
 
@@ -228,8 +228,8 @@ async def load_fills(tx: Transaction, fills: Collection[FillId]) -> defaultdict[
     """Return the records of some fills by their quantity, without those that were moved to another number."""
     stored = defaultdict[FillId, dict[str, StoredFill]](dict)
     fill_ids = sorted(fills)
-    for start in range(0, len(fill_ids), _SLICE_FILLS):
-        for row in await tx.rows("number_holders.fills", fills=json.dumps(fill_ids[start : start + _SLICE_FILLS])):
+    for batch in batched(fill_ids, _SLICE_FILLS):
+        for row in await tx.rows("number_holders.fills", fills=batch):
             if row["marks"] == "moved":
                 continue
             stored[_identify_fill(row)][row["quantity"]] = StoredFill(
@@ -261,7 +261,7 @@ async def find_owners(tx: Transaction, keys: Collection[RecordKey]) -> dict[Reco
 
     A number that the registry lacks stands for itself. It may be another site's, even if it came with a registered NPI.
     """
-    rows = await tx.rows("number_holders.holders", numbers=json.dumps(sorted({key[0] for key in keys}))) if keys else ()
+    rows = await tx.rows("number_holders.holders", numbers={key[0] for key in keys}) if keys else ()
     holders = {row["number"]: row["dispenser"] for row in rows}
     return await assign_owners(tx, keys, holders, {row["number"] for row in rows if row["other_holders"]})
 

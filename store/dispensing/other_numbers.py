@@ -5,10 +5,10 @@ same record under another of the pharmacy's registered numbers is called its twi
 under the other numbers, which a single query shows.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Collection, Mapping, Sequence
 from datetime import datetime
+from itertools import batched
 
 from store.contract import Transaction
 from store.dispensing import dispensations
@@ -34,8 +34,8 @@ async def move_imported_twins(
     for contents, seq in batches:
         contents_by_seq[seq] += (content for content in contents if content.dispenser in other_numbers)
     for seq, contents in contents_by_seq.items():
-        for start in range(0, len(contents), BATCH_RECORDS):
-            twins_by_key = await _load_twins(tx, contents[start : start + BATCH_RECORDS], other_numbers)
+        for batch in batched(contents, BATCH_RECORDS):
+            twins_by_key = await _load_twins(tx, batch, other_numbers)
             await _move_twins(tx, twins_by_key, now=now, seq=seq)
 
 
@@ -95,7 +95,7 @@ def _void_active_twins(batch: RecordBatch, twins: Mapping[FillKey, LastVersion],
 
 async def _load_other_numbers(tx: Transaction, numbers: Collection[str]) -> Mapping[str, Sequence[str]]:
     """Return, for each of these numbers, the same pharmacy's other numbers under which records are stored."""
-    rows = await tx.rows("other_numbers.in_use", numbers=json.dumps(sorted(numbers))) if numbers else ()
+    rows = await tx.rows("other_numbers.in_use", numbers=sorted(numbers)) if numbers else ()
     other_numbers = defaultdict(list)
     for row in rows:
         other_numbers[row["number"]].append(row["other_number"])

@@ -7,7 +7,6 @@ A match says whose number it is, and not whether its records are protected. That
 ``number_holders.find_treatment_numbers`` about the number under which a record arrived (rule 98).
 """
 
-import json
 from collections.abc import Collection, Mapping, Sequence
 from typing import Literal, NamedTuple
 
@@ -63,7 +62,7 @@ async def list_record_numbers(tx: Transaction, dispenser: Dispenser) -> list[str
 
 async def load_unregistered_numbers(tx: Transaction, keys: Collection[str]) -> dict[str, list[str]]:
     """Return the unregistered numbers of these pharmacies by their keys, even if no record under them is active."""
-    rows = await tx.rows("pharmacy_numbers.reported", dispensers=json.dumps(sorted(keys))) if keys else ()
+    rows = await tx.rows("pharmacy_numbers.reported", dispensers=sorted(keys)) if keys else ()
     matches = await find_pharmacies(tx, {row["number"] for row in rows}) if rows else {}
     numbers: dict[str, list[str]] = {}
     for number, match in sorted(matches.items()):
@@ -90,7 +89,7 @@ def map_to_registered_numbers(numbers: Collection[str], entries: Mapping[str, Di
 
 async def _match_unregistered(tx: Transaction, numbers: Collection[str]) -> Mapping[str, PharmacyMatch]:
     registered_numbers: dict[str, str] = {}
-    for row in await tx.rows("pharmacy_numbers.senders", numbers=json.dumps(sorted(numbers))):
+    for row in await tx.rows("pharmacy_numbers.senders", numbers=sorted(numbers)):
         registered_numbers.setdefault(row["number"], row["registered_number"])
     if not registered_numbers:
         return {}

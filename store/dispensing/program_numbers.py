@@ -4,7 +4,6 @@ A row is about the records that one dispenser has under one number. A sale repla
 number keeps saying what the seller was.
 """
 
-import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from datetime import date
@@ -64,13 +63,13 @@ async def request_check_of_programs(tx: Transaction) -> None:
 
 async def find_programs(tx: Transaction, numbers: Collection[str]) -> set[tuple[str, str]]:
     """Return pairs of one of these numbers and the key of a dispenser that is or was a program under it."""
-    rows = await tx.rows("program_numbers.among", numbers=json.dumps(sorted(numbers)))
+    rows = await tx.rows("program_numbers.among", numbers=sorted(numbers))
     return {(row["number"], row["dispenser"]) for row in rows if row["is_program"]}
 
 
 async def load_changes(tx: Transaction, numbers: Collection[str]) -> Mapping[str, MarksChange]:
     """Return the latest change of marks under each of these numbers that has had one."""
-    rows = await tx.rows("program_numbers.among", numbers=json.dumps(sorted(numbers))) if numbers else ()
+    rows = await tx.rows("program_numbers.among", numbers=sorted(numbers)) if numbers else ()
     changes = sorted((row["changed_on"], row["changed_seq"], row["number"]) for row in rows if row["changed_on"])
     return {number: MarksChange(date.fromisoformat(day), seq) for day, seq, number in changes}
 

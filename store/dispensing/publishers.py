@@ -137,6 +137,6 @@ async def _set_submitter(tx: Transaction, dispenser: str, name: str, *, is_allow
     submitters = [submitter for submitter in json.loads(row["submitters"]) if submitter != name]
     if is_allowed:
         submitters.append(name)
-    await tx.run("publishers.set_submitters", dispenser=dispenser, submitters=json.dumps(submitters))
+    await tx.run("publishers.set_submitters", dispenser=dispenser, submitters=submitters)
     await tx.run("dispensers.forget_submitters", dispenser=dispenser)
     await tx.insert_all("dispensers.put_submitter", [(sender, dispenser) for sender in sorted({*submitters})])

@@ -6,7 +6,6 @@ adds the superseded versions to the history. Nothing else may change these recor
 A version's ``by_seq`` is the message that is recorded as having superseded it.
 """
 
-import json
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field, replace
 from datetime import datetime
@@ -110,7 +109,7 @@ class RecordBatch:
         if not missing_keys:
             return
         seqs = {seq}
-        for row in await self._tx.rows("dispensations.current", identities=json.dumps(missing_keys)):
+        for row in await self._tx.rows("dispensations.current", identities=missing_keys):
             values = tuple(row)
             state, basis, revision, reported_at, said_seq, confirmed_at, confirmed_seq = values[_CONTENT_END:]
             key = _read_key(values)
@@ -127,7 +126,7 @@ class RecordBatch:
             return
         self._stored_versions |= {key: [] for key in missing}
         seqs = {said.seq for record in missing.values() for said in (record.said, record.last_message)}
-        for row in await self._tx.rows("dispensations.earlier_versions", identities=json.dumps(list(missing))):
+        for row in await self._tx.rows("dispensations.earlier_versions", identities=list(missing)):
             values = tuple(row)
             status, reported_at, seq, row_number = values[_CONTENT_END:]
             self._stored_versions[_read_key(values)].append(
@@ -283,7 +282,7 @@ class RecordBatch:
         # A repetition changes no indexed column, so it is much cheaper to write by itself.
         repeated = [(*key, *record.confirmed) for key, record in unsaved.confirmed.items() if not self.has_changed(key)]
         if repeated:
-            await self._tx.run("dispensations.confirm", identities=json.dumps(repeated))
+            await self._tx.run("dispensations.confirm", identities=repeated)
         self._unsaved = _Unsaved()
         self._stored_versions.clear()
 

@@ -3,7 +3,6 @@
 Each of them is a step. The result is the same as if the steps were applied one by one, in their order.
 """
 
-import json
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
@@ -79,7 +78,7 @@ async def _split_into_rounds(tx: Transaction, steps: Sequence[Step]) -> list[dic
     different fills do not affect each other, so they may change places.
     """
     numbers = sorted({step.key[0] for step in steps})
-    rows = await tx.rows("other_numbers.owners", numbers=json.dumps(numbers)) if len(numbers) > 1 else ()
+    rows = await tx.rows("other_numbers.owners", numbers=numbers) if len(numbers) > 1 else ()
     owners = {row["number"]: row["dispenser"] for row in rows}
     rounds: defaultdict[int, dict[int, Step]] = defaultdict(dict)
     last_steps: dict[tuple[object, ...], tuple[RecordKey, int]] = {}

@@ -88,7 +88,7 @@ async def load_emailed_warnings(tx: Transaction, seq: int) -> set[str]:
 
 async def put_emailed_warnings(tx: Transaction, seq: int, warnings: Collection[str]) -> None:
     """Replace the warnings that ``load_emailed_warnings`` returns."""
-    await tx.run("repeats.put_emailed_warnings", seq=seq, warnings=json.dumps(sorted(warnings)))
+    await tx.run("repeats.put_emailed_warnings", seq=seq, warnings=sorted(warnings))
 
 
 async def load_changed_records(
@@ -98,7 +98,7 @@ async def load_changed_records(
 
     A prescription is a dispenser and a prescription number.
     """
-    rows = await tx.rows("repeats.changed_since", prescriptions=json.dumps(list(prescriptions)), seq=seq)
+    rows = await tx.rows("repeats.changed_since", prescriptions=list(prescriptions), seq=seq)
     return {read_fill_key(row): row["said_at"] for row in rows}
 
 
@@ -109,5 +109,5 @@ async def insert_rejected_new(tx: Transaction, keys: Collection[tuple[str, ...]]
 
 async def delete_rejected_new(tx: Transaction, seq: int, except_dispensers: Collection[str]) -> set[tuple[str, str]]:
     """Delete what ``insert_rejected_new`` has stored for a transaction. Return the dispensers and prescription numbers."""
-    rows = await tx.rows("repeats.delete_rejected_new", seq=seq, but_of=json.dumps(sorted(except_dispensers)))
+    rows = await tx.rows("repeats.delete_rejected_new", seq=seq, but_of=sorted(except_dispensers))
     return {(row["dispenser"], row["prescription_number"]) for row in rows}

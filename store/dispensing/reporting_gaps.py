@@ -3,7 +3,6 @@
 A dispenser's overdue gaps share one open error, through which administrators can dismiss them.
 """
 
-import json
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -57,7 +56,7 @@ async def replace_gaps(
 async def load_for_dispensers(tx: Transaction, dispensers: Collection[str]) -> Mapping[str, Sequence[Gap]]:
     """Return the gaps of the dispensers with these keys, oldest first."""
     gaps = defaultdict(list)
-    for gap in _read_in_order(await tx.rows("reporting_gaps.of_dispensers", dispensers=json.dumps(sorted(dispensers)))):
+    for gap in _read_in_order(await tx.rows("reporting_gaps.of_dispensers", dispensers=sorted(dispensers))):
         gaps[gap.dispenser].append(gap)
     return gaps
 

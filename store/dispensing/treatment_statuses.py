@@ -6,7 +6,6 @@ dispenser registers such a number, it inherits the status, and the number's row 
 The table ``other_sites`` has the numbers whose records came with the NPI or NCPDP number of a dispenser that does not have them.
 """
 
-import json
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, Literal
@@ -50,7 +49,7 @@ async def load_statuses(tx: Transaction, dispensers: Collection[str]) -> Mapping
     """Return the status of those of these dispensers that have one, by their keys."""
     if not dispensers:
         return {}
-    rows = await tx.rows("treatment_statuses.of_dispensers", dispensers=json.dumps(sorted(dispensers)))
+    rows = await tx.rows("treatment_statuses.of_dispensers", dispensers=sorted(dispensers))
     return {row["dispenser"]: row["status"] for row in rows}
 
 

@@ -9,6 +9,7 @@ that row exists, the message counts as awaiting projection.
 
 import json
 from collections.abc import Collection, Mapping, Sequence
+from itertools import batched
 from typing import Final
 
 from store.contract import Transaction
@@ -18,9 +19,9 @@ _LAST_ROW_SOUND: Final = 2**31 - 1
 _SOUNDS_A_ROW: Final = 24  # A row with this many sounds fits into a database page, and PostgreSQL does not compress it.
 _encode_json: Final = json.JSONEncoder(separators=(",", ":"), check_circular=False).encode
 
-ReportedPatientValues = Sequence[str]
+type ReportedPatientValues = Sequence[str]
 """Last name, first name, birth date, sex, ZIP code and species, as a record has them."""
-PackedRows = Sequence[tuple[int, str]]
+type PackedRows = Sequence[tuple[int, str]]
 """The rows of one message: the greatest sound of each, and its patients."""
 
 
@@ -28,8 +29,7 @@ def pack(by_sound: Mapping[int, Sequence[ReportedPatientValues]]) -> PackedRows:
     """Group the patients of one message into rows."""
     sounds = sorted(by_sound)
     rows = []
-    for start in range(0, len(sounds), _SOUNDS_A_ROW):
-        row_sounds = sounds[start : start + _SOUNDS_A_ROW]
+    for row_sounds in batched(sounds, _SOUNDS_A_ROW):
         patients_json = _encode_json({sound: by_sound[sound] for sound in row_sounds})
         is_last_row = row_sounds[-1] == sounds[-1]
         rows.append((_LAST_ROW_SOUND if is_last_row else row_sounds[-1], patients_json))
@@ -61,5 +61,5 @@ async def drop_rows(tx: Transaction, rows: Sequence[tuple[int, int]]) -> None:
 
 async def load_by_sound(tx: Transaction, seqs: Collection[int], sound: int) -> list[ReportedPatientValues]:
     """Return the patients of these messages whose names have this sound."""
-    rows = await tx.rows("unread.of_sound", seqs=json.dumps(sorted(seqs)), sound=sound, pattern=f'%"{sound}":%')
+    rows = await tx.rows("unread.of_sound", seqs=sorted(seqs), sound=sound, pattern=f'%"{sound}":%')
     return [patient for row in rows for patient in json.loads(row["persons"]).get(str(sound), ())]

@@ -42,7 +42,7 @@ class ApprovedPerson(NamedTuple):
 async def set_person(tx: Transaction, request_id: str, patient_id: str, home_ids: Collection[str]) -> None:
     """Store the patient whom an approval covers."""
     subject = {"patient_id": patient_id, "home_ids": sorted(home_ids)}
-    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(subject))
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=subject)
 
 
 async def load_person(tx: Transaction, request_id: str) -> ApprovedPerson | None:
@@ -105,13 +105,13 @@ async def set_subject(tx: Transaction, request_id: str, subject: Mapping[str, An
     """Store the subject that was approved."""
     common = {key: value for key, value in subject.items() if key not in _PRESCRIBER_KEYS}
     prescriber = {key: value for key, value in subject.items() if key in _PRESCRIBER_KEYS}
-    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=json.dumps(common))
-    await tx.run("approvals.set_prescriber", request_id=request_id, approved_prescriber=json.dumps(prescriber))
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=common)
+    await tx.run("approvals.set_prescriber", request_id=request_id, approved_prescriber=prescriber)
 
 
 async def set_pages(tx: Transaction, request_id: str, pages: Sequence[CollectedPage]) -> None:
     """Store the pages that have been collected."""
-    await tx.run("approvals.set_pages", request_id=request_id, collected_pages=json.dumps(pages))
+    await tx.run("approvals.set_pages", request_id=request_id, collected_pages=pages)
 
 
 async def take_back(tx: Transaction, request_id: str, *, reason: str, now: datetime) -> bool:

@@ -51,7 +51,7 @@ async def load_by_patient_keys(
     """Return the rows of the active, indexed records under these patient keys that were filled in a period."""
     return await tx.rows(
         "fills.of_keys",
-        keys=json.dumps(sorted(keys)),
+        keys=sorted(keys),
         from_month=to_month_number(from_on.isoformat()),
         to_month=to_month_number(to_on.isoformat()),
         from_on=from_on,
@@ -67,7 +67,7 @@ async def load_all_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Se
 
 async def load_newest_by_variant(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the newest active record of each name variant (spelling and ZIP code) under these patient keys."""
-    return await tx.rows("fills.newest", keys=json.dumps(sorted(keys)))
+    return await tx.rows("fills.newest", keys=sorted(keys))
 
 
 def sort_newest_first(rows: Iterable[Row]) -> list[Row]:
@@ -145,7 +145,7 @@ async def load_patients_by_sound(
         seqs = sorted({*seqs, *await unprojected_patients.load_message_seqs(tx, limit=SEARCHED_MAX + 1)})
         spans = exclude_messages(seqs, spans)
     indexed_patients = await unprojected_patients.load_by_sound(tx, seqs, sound) if seqs else []
-    scanned_rows = await tx.rows("unread.persons", spans=json.dumps(spans)) if spans else ()
+    scanned_rows = await tx.rows("unread.persons", spans=spans) if spans else ()
     return [*indexed_patients, *map(tuple, scanned_rows)]
 
 

@@ -1,6 +1,5 @@
 """Store and find who sent a query under a user's name: the broker user, and the operator of a command (rules 60, 124)."""
 
-import json
 from collections.abc import Collection
 from datetime import datetime
 from typing import NamedTuple
@@ -28,11 +27,11 @@ async def insert(tx: Transaction, origin: Origin, *, account_id: str, now: datet
 
 async def load_by_seq(tx: Transaction, seqs: Collection[int]) -> dict[int, Origin]:
     """Return the origin of each of these messages."""
-    rows = await tx.rows("query_origins.of_messages", seqs=json.dumps(sorted(seqs)))
+    rows = await tx.rows("query_origins.of_messages", seqs=sorted(seqs))
     return {row["seq"]: Origin(row["sender"], row["operator"]) for row in rows}
 
 
 async def load_request_operators(tx: Transaction, request_ids: Collection[str]) -> dict[str, str]:
     """Return the operator of each of these requests that a command made."""
-    rows = await tx.rows("query_origins.of_requests", request_ids=json.dumps(sorted(request_ids)))
+    rows = await tx.rows("query_origins.of_requests", request_ids=sorted(request_ids))
     return {row["request_id"]: row["operator"] for row in rows if row["operator"]}

@@ -1,6 +1,5 @@
 """Log each release of a patient's fills: who received them, when and why (rules 104 and 112)."""
 
-import json
 from collections.abc import Collection, Iterable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -37,7 +36,7 @@ async def insert(tx: Transaction, release: Release, patient_ids: Iterable[str], 
 
 async def load_by_patient_keys(tx: Transaction, keys: Collection[str], *, limit: int) -> Sequence[Row]:
     """Return the logged releases of the patients with these keys, newest first."""
-    return await tx.rows("releases.of_keys", keys=json.dumps(sorted(keys)), limit=limit)
+    return await tx.rows("releases.of_keys", keys=sorted(keys), limit=limit)
 
 
 async def patients(tx: Transaction, request_id: str) -> Sequence[str]:

@@ -119,9 +119,7 @@ class ReportCopy:
 
 async def insert(tx: Transaction, request: Request, *, seq: int) -> Request | None:
     """Store a request and return it with its row number. Return None if its ID was used before."""
-    if not await run_with_attribute_parameters(
-        tx, "history.insert", request, patient_ids=json.dumps(request.patient_ids), seq=seq
-    ):
+    if not await run_with_attribute_parameters(tx, "history.insert", request, patient_ids=request.patient_ids, seq=seq):
         return None
     if request.other_names:
         await tx.run("history.set_other_names", request_id=request.request_id, other_names=request.other_names)
@@ -172,7 +170,7 @@ async def settle(
         request_id=request_id,
         state=state,
         persons=persons,
-        patient_ids=json.dumps(patient_ids),
+        patient_ids=patient_ids,
         answered_at=now,
     )
 

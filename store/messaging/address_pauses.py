@@ -4,7 +4,6 @@ After its *pause*, the address gets its emails again, but it remains suppressed 
 failure begins a new pause.
 """
 
-import json
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime, timedelta
@@ -40,7 +39,7 @@ async def begin(tx: Transaction, pause: Pause, *, ends_at: datetime | None = Non
 
 async def select_paused(tx: Transaction, keys: Collection[str], now: datetime) -> frozenset[str]:
     """Return which of these normalized addresses get only urgent emails now."""
-    rows = await tx.rows("address_pauses.paused_among", keys=json.dumps(sorted(keys)), now=now)
+    rows = await tx.rows("address_pauses.paused_among", keys=sorted(keys), now=now)
     return frozenset(row["address_key"] for row in rows)
 
 

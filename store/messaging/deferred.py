@@ -1,7 +1,6 @@
 """Store deferred messages: those that wait for a retry or for a prerequisite. They never wait in the broker."""
 
 import hashlib
-import json
 import re
 from collections.abc import Collection
 from dataclasses import dataclass
@@ -112,7 +111,7 @@ async def lease(
         now=now,
         leased_until=leased_until,
         limit=limit,
-        kinds=json.dumps(sorted(kinds.listed)),
+        kinds=sorted(kinds.listed),
         are_kinds_wanted=int(kinds.is_wanted),
     )
     # A log entry that is never ended shows that the attempt was lost with its process.
@@ -166,9 +165,7 @@ async def first_waiting(tx: Transaction, prerequisites: Collection[str], *, lock
     """
     if not prerequisites:
         return {}
-    rows = await tx.rows(
-        "deferred.lines_locked" if lock else "deferred.lines", things=json.dumps(sorted(prerequisites))
-    )
+    rows = await tx.rows("deferred.lines_locked" if lock else "deferred.lines", things=sorted(prerequisites))
     return {row["waits_for"]: row["first"] for row in rows}
 
 
@@ -176,7 +173,7 @@ async def make_due(tx: Transaction, prerequisites: Collection[str], now: datetim
     """Make all messages due that wait for one of these prerequisites. Return whether there are any."""
     if not prerequisites:
         return False
-    return await tx.run("deferred.wake", things=json.dumps(sorted(prerequisites)), now=now) > 0
+    return await tx.run("deferred.wake", things=sorted(prerequisites), now=now) > 0
 
 
 def read_envelope(row: Row) -> Envelope:

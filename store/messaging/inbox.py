@@ -5,7 +5,6 @@ sequence number (``seq``). To settle it is to store its outcome. The answer is t
 duplicate gets the same reply.
 """
 
-import json
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
@@ -52,7 +51,7 @@ async def claim_all(tx: Transaction, envelopes: Sequence[Envelope], now: datetim
         [envelope.sender, envelope.message_id, envelope.kind, envelope.digest(), envelope.size]
         for envelope in envelopes
     ]
-    rows = await tx.rows("inbox.claim", messages=json.dumps(messages), received_at=now)
+    rows = await tx.rows("inbox.claim", messages=messages, received_at=now)
     claimed = Claimed({(row["sender"], row["message_id"]): row["seq"] for row in rows})
     claimed.anyone_waits = bool(rows and rows[0]["anyone_waits"])
     return claimed
@@ -72,13 +71,13 @@ async def select_new(tx: Transaction, envelopes: Sequence[Envelope]) -> list[Env
 async def settle_all(tx: Transaction, outcomes: Sequence[InboxOutcome], now: datetime) -> None:
     """Store the outcomes of messages. A claimed row starts as done, so a message that is done needs this only for an answer."""
     if outcomes:
-        await tx.run("inbox.settle", endings=json.dumps(outcomes), settled_at=now)
+        await tx.run("inbox.settle", endings=outcomes, settled_at=now)
 
 
 async def answer_all(tx: Transaction, answers: Mapping[int, str]) -> None:
     """Store the answers to messages that are done. A duplicate gets the same answer."""
     if answers:
-        await tx.run("inbox.answer", answers=json.dumps(answers))
+        await tx.run("inbox.answer", answers=answers)
 
 
 async def settle(tx: Transaction, seq: int, state: State, answer: str | None, now: datetime) -> None:

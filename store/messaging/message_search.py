@@ -6,7 +6,6 @@ group and merges their newest messages. So its work grows with the number of gro
 The inbox has the processed messages, each with a sequence number (``seq``). The backlog has those that are not processed yet.
 """
 
-import json
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime
@@ -31,7 +30,7 @@ GROUPS_MAX: Final = 20_000
 _END_OF_TIME = "9999-12-31T23:59:59.999999Z"
 _AFTER_ALL_ROWS = 1 << 62
 
-_Group = tuple[str, str, str]
+type _Group = tuple[str, str, str]
 """A kind, a state and a sender."""
 
 
@@ -111,7 +110,7 @@ async def _search_backlog(tx: Transaction, search: Search, *, before: int | None
     return await tx.rows(
         "message_search.backlog",
         kind=kind,
-        other_than=json.dumps(excluded_kinds),
+        other_than=excluded_kinds,
         sender=search.sender,
         since=format_db_timestamp(search.since) if search.since else "",
         until=format_db_timestamp(search.until) if search.until else _END_OF_TIME,
@@ -137,7 +136,7 @@ async def _search_inbox(tx: Transaction, search: Search, *, before: int | None, 
     async def load_newest(groups: Sequence[_Group], *, per_group: int) -> Sequence[Row]:
         return await tx.rows(
             "message_search.newest",
-            groups=json.dumps(groups),
+            groups=groups,
             since=format_db_timestamp(search.since) if search.since else "",
             before_at=before_at,
             before_seq=before_seq,
@@ -170,7 +169,7 @@ async def _list_groups(tx: Transaction, search: Search) -> tuple[list[_Group], b
     pairs = [(kind, state) for kind in names for state in states]
     if search.sender:
         return [(kind, state, search.sender) for kind, state in pairs], has_more_kinds
-    rows = await tx.rows("message_search.groups", pairs=json.dumps(pairs), limit=GROUPS_MAX + 1)
+    rows = await tx.rows("message_search.groups", pairs=pairs, limit=GROUPS_MAX + 1)
     return [(row["kind"], row["state"], row["sender"]) for row in rows], has_more_kinds or len(rows) > GROUPS_MAX
 
 

@@ -3,7 +3,6 @@
 Inbox numbers (``seq``) give only the order of processing, which differs when a submission waits in the backlog.
 """
 
-import json
 from collections.abc import Collection
 from dataclasses import dataclass
 from datetime import datetime
@@ -37,7 +36,7 @@ class Receipt:
 
 async def load_receipts(tx: Transaction, seqs: Collection[int]) -> dict[int, Receipt]:
     """Return the receipts of those messages that the inbox still has."""
-    return {row["seq"]: _read_receipt(row) for row in await tx.rows("receipts.among", seqs=json.dumps(sorted(seqs)))}
+    return {row["seq"]: _read_receipt(row) for row in await tx.rows("receipts.among", seqs=sorted(seqs))}
 
 
 def _read_receipt(row: Row) -> Receipt:

@@ -39,7 +39,5 @@ async def set_sources(tx: Transaction, alert: str, sources: Collection[str]) -> 
     alarm = await tx.row("alarms.one", need=alert)
     if alarm is None:
         return False
-    changed_count = await tx.run(
-        "alarms.set_sources", need=alert, since_at=alarm["since_at"], sources=json.dumps(sorted(sources))
-    )
+    changed_count = await tx.run("alarms.set_sources", need=alert, since_at=alarm["since_at"], sources=sorted(sources))
     return changed_count == 1

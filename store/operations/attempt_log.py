@@ -4,7 +4,6 @@ An attempt that runs alone is logged before it begins, and its outcome deletes t
 an attempt that was lost with its process.
 """
 
-import json
 from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Literal
@@ -61,4 +60,4 @@ async def end(tx: Transaction, key: Key) -> None:
 async def delete(tx: Transaction, keys: Sequence[Key]) -> None:
     """Delete the attempts of messages that leave the inbox."""
     if keys:
-        await tx.run("attempt_log.forget", keys=json.dumps(keys))
+        await tx.run("attempt_log.forget", keys=keys)

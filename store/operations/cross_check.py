@@ -31,7 +31,7 @@ _SELECT_UNCONFIRMED = """
 """
 _DELETE = "DELETE FROM items WHERE bucket >= ? AND bucket < ?"
 
-Item = tuple[str | int | None, ...]
+type Item = tuple[str | int | None, ...]
 
 
 class Unconfirmed(NamedTuple):

@@ -15,7 +15,7 @@ RETENTION: Final = timedelta(days=8)
 """How long both are retained: a week, and one more day to compare with."""
 _EPOCH = datetime(1970, 1, 1, tzinfo=UTC)
 
-Counts = Mapping[tuple[str, str], int]
+type Counts = Mapping[tuple[str, str], int]
 """Message counts by kind and outcome. For outgoing messages, the kind is the channel: mail, event or answer."""
 
 

@@ -1,6 +1,5 @@
 """Keep the length and the wait of each queue in five-minute slots. A slot without a row was not measured."""
 
-import json
 from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
@@ -63,5 +62,5 @@ async def list_peaks(tx: Transaction, *, since: datetime, queue: str | None = No
 
 async def list_throughput(tx: Transaction, kinds: Sequence[str], *, since: datetime) -> list[Throughput]:
     """Return the slots in which messages of these types had an outcome."""
-    rows = await tx.rows("queue_history.throughput", kinds=json.dumps(kinds), since=since)
+    rows = await tx.rows("queue_history.throughput", kinds=kinds, since=since)
     return [Throughput(parse_timestamp(slot), int(finished), int(failed)) for slot, finished, failed in rows]

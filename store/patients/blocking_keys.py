@@ -4,7 +4,6 @@ A blocking key (a "clue" in the schema) is a keyed hash of a value such as an ID
 share one are compared with each other.
 """
 
-import json
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
@@ -35,4 +34,4 @@ async def add_blocking_keys(tx: Transaction, blocking_keys: Iterable[BlockingKey
 
 async def load_holders(tx: Transaction, hashes: Iterable[str]) -> Sequence[BlockingKey]:
     """Return the stored blocking keys with these hashes: one for each patient and ZIP code that had the value."""
-    return [BlockingKey._make(row) for row in await tx.rows("clues.holders", clues=json.dumps(sorted({*hashes})))]
+    return [BlockingKey._make(row) for row in await tx.rows("clues.holders", clues={*hashes})]

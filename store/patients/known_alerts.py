@@ -8,7 +8,6 @@ the same day and fills, so it is no news. A record that is voided and resent is 
 report in between, and seen no risk.
 """
 
-import json
 import math
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Set
@@ -75,7 +74,7 @@ async def _load_rows(
     successors = defaultdict(set, {key: {key} for key in keys})
     for correction in await corrections.load_followed(tx, keys):
         successors[correction.former_key].add(correction.patient_key)
-    found = await tx.rows("alerts.of_patient_keys", keys=json.dumps(sorted(successors))) if keys else ()
+    found = await tx.rows("alerts.of_patient_keys", keys=sorted(successors)) if keys else ()
     rows = [
         _Row(Series(patient_id, rule, prescriber), date.fromisoformat(day), NotificationState(*state), is_ended)
         for patient_id, rule, day, prescriber, *state, is_ended in found

@@ -48,7 +48,7 @@ async def find_unchecked_merge(tx: Transaction) -> Proposal | None:
 
 async def mark_merge_checked(tx: Transaction, no: int, rare_homes: Iterable[str]) -> None:
     """Store that an automatic merge was checked, with the hashes of the addresses and phone numbers that support it."""
-    await tx.run("proposals.set_merge_checked", no=no, rare_homes=json.dumps(sorted(rare_homes)))
+    await tx.run("proposals.set_merge_checked", no=no, rare_homes=sorted(rare_homes))
 
 
 async def load_rare_homes(tx: Transaction, numbers: Iterable[int]) -> set[str] | None:

@@ -7,7 +7,6 @@ change that in two ways:
 * A split ("told apart" in the schema) says that two people share a key. Each one's ID is the key plus a suffix, ``part``.
 """
 
-import json
 import secrets
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
@@ -92,21 +91,21 @@ async def find_patient_id(tx: Transaction, key: str) -> str:
 async def find_patient_ids(tx: Transaction, keys: Iterable[str]) -> Mapping[str, str]:
     """Return the patient ID of each key."""
     unique_keys = sorted(set(keys))
-    aliases = await tx.rows("patients.aliases", keys=json.dumps(unique_keys)) if unique_keys else ()
+    aliases = await tx.rows("patients.aliases", keys=unique_keys) if unique_keys else ()
     return {key: key for key in unique_keys} | {row["patient_key"]: row["patient_id"] for row in aliases}
 
 
 async def select_merged_or_split(tx: Transaction, keys: Iterable[str]) -> set[str]:
     """Return those of these keys that were merged or split. Every other key is its own patient ID."""
-    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=json.dumps(list(keys)))}
+    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=list(keys))}
 
 
 async def load_keys(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:
     """Return all keys of each patient. A key that was merged into another patient has none."""
     patient_ids = sorted(set(patients))
-    merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=json.dumps(patient_ids))}
+    merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=patient_ids)}
     keys_by_patient = {patient: [] if patient in merged else [patient] for patient in patient_ids}
-    for row in await tx.rows("patients.merged_into", patients=json.dumps(patient_ids)):
+    for row in await tx.rows("patients.merged_into", patients=patient_ids):
         keys_by_patient[row["patient_id"]].append(row["patient_key"])
     return keys_by_patient
 
@@ -238,7 +237,7 @@ async def resolve(tx: Transaction, key: str, part: str) -> ResolvedPatient:
 
 async def load_split_keys(tx: Transaction, keys: Iterable[str]) -> Mapping[str, bool]:
     """Return those of these keys that were ever split, each with whether it still is."""
-    rows = await tx.rows("sharing.among", keys=json.dumps(sorted(set(keys))))
+    rows = await tx.rows("sharing.among", keys=set(keys))
     return {row["patient_key"]: row["is_apart"] == 1 for row in rows}
 
 

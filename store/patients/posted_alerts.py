@@ -1,6 +1,5 @@
 """Store the alerts that users post about patients (rule 28). ``alerts.py`` has those that the records cause."""
 
-import json
 from collections.abc import AsyncIterator, Collection, Sequence
 from dataclasses import dataclass
 from datetime import datetime
@@ -88,4 +87,4 @@ async def load_parted(tx: Transaction) -> Sequence[Row]:
 
 async def load_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:
     """Return the alerts about patients with these keys, with their texts. Withdrawn ones are left out."""
-    return await tx.rows("alerts.of_keys", keys=json.dumps(sorted(keys)))
+    return await tx.rows("alerts.of_keys", keys=sorted(keys))

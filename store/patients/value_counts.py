@@ -3,25 +3,24 @@
 Patient matching gives a rare value more weight than a common one. Values are stored only as keyed hashes.
 """
 
-import json
 from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 
 from store.contract import Transaction
 
-Uncounted = Mapping[tuple[str, str], Sequence[str]]
+type Uncounted = Mapping[tuple[str, str], Sequence[str]]
 """For a patient key and one of its values: the hashes whose counts rise by one."""
 
 
 async def load_counts(tx: Transaction, hashes: Iterable[str]) -> Mapping[str, int]:
     """Return how many patient keys have each of these hashes. Hashes that nobody has are left out."""
-    rows = await tx.rows("value_counts.among", hashes=json.dumps(sorted(hashes)))
+    rows = await tx.rows("value_counts.among", hashes=sorted(hashes))
     return {row["value"]: row["patient_keys"] for row in rows}
 
 
 async def load_counted_values(tx: Transaction, keys: Iterable[str]) -> set[tuple[str, str]]:
     """Return the pairs of patient key and value that have already been counted for these keys."""
-    rows = await tx.rows("value_counts.counted", keys=json.dumps(sorted(keys)))
+    rows = await tx.rows("value_counts.counted", keys=sorted(keys))
     return {(row["patient_key"], row["value"]) for row in rows}
 
 

@@ -25,7 +25,7 @@ _SELECT_OUTCOMES = """
     SELECT state, description FROM subjects JOIN outcomes USING (source) WHERE subject = ? AND position > ? ORDER BY position
 """
 
-Subject = tuple[str, ...]
+type Subject = tuple[str, ...]
 """Something that work can be about, such as a record or a row. Capitalization makes no difference."""
 
 

@@ -39,7 +39,7 @@ async def find_recount(tx: Transaction) -> DrugRecount | None:
 
 async def select_changed(tx: Transaction, numbers: Collection[str]) -> set[str]:
     """Return those of these numbers that have changed."""
-    return {row["ndc"] for row in await tx.rows("changed_drugs.among", numbers=json.dumps(sorted(numbers)))}
+    return {row["ndc"] for row in await tx.rows("changed_drugs.among", numbers=sorted(numbers))}
 
 
 async def advance(tx: Transaction, recount: DrugRecount) -> bool:

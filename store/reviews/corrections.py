@@ -6,14 +6,13 @@ was stored under JON's key until then, such as reviews.
 The projection computes these rows from the versions of the records. ``handlers/patients/corrections.py`` has the rule.
 """
 
-import json
 from collections.abc import Collection, Iterable, Mapping, Sequence
 from typing import NamedTuple
 
 from store.contract import Row, Transaction
 from store.reviews.spans import Span
 
-Prescription = tuple[str, str]
+type Prescription = tuple[str, str]
 """A dispenser and a prescription number."""
 
 
@@ -51,18 +50,18 @@ async def load_versions(tx: Transaction, prescriptions: Collection[Prescription]
     """Return the current and earlier records of these prescriptions. Only an earlier one has a time in "superseded_at"."""
     if not prescriptions:
         return ()
-    return await tx.rows("corrections.versions", prescriptions=json.dumps(sorted(prescriptions)))
+    return await tx.rows("corrections.versions", prescriptions=sorted(prescriptions))
 
 
 async def load_by_former_keys(tx: Transaction, keys: Collection[str]) -> list[Correction]:
     """Return the corrections that moved a prescription away from these keys."""
-    rows = await tx.rows("corrections.from_keys", keys=json.dumps(sorted(keys))) if keys else ()
+    rows = await tx.rows("corrections.from_keys", keys=sorted(keys)) if keys else ()
     return [Correction._make(row) for row in rows]
 
 
 async def load_followed(tx: Transaction, keys: Collection[str]) -> list[Correction]:
     """Return the corrections through which these keys inherit from a former one."""
-    rows = await tx.rows("corrections.followed_to", keys=json.dumps(sorted(keys))) if keys else ()
+    rows = await tx.rows("corrections.followed_to", keys=sorted(keys)) if keys else ()
     return [Correction._make(row) for row in rows]
 
 
@@ -88,4 +87,4 @@ async def drop_between(tx: Transaction, keys: Collection[str]) -> None:
 
 async def load_review_rows(tx: Transaction, days: Mapping[str, str]) -> Sequence[Row]:
     """Return the reviews of former keys under their corrected keys. ``days`` has the first day to include for each of those."""
-    return await tx.rows("corrections.reviews", days=json.dumps(days))
+    return await tx.rows("corrections.reviews", days=days)

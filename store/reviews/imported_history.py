@@ -5,7 +5,6 @@ patients at once. It queues each with the first day to recount, and takes up tha
 queued patient who gets a new fill joins those.
 """
 
-import json
 from collections.abc import Collection, Mapping, Sequence
 
 from store.contract import Row, Transaction
@@ -28,7 +27,7 @@ async def find_next_submission(tx: Transaction, *, first: int, upto: int) -> int
 
 async def load_by_birth_dates(tx: Transaction, days: Collection[str], *, after: int, upto: int) -> Sequence[Row]:
     """Return the records that the batches in a range changed for people born on these days, as a ``Page`` has them."""
-    return await tx.rows("imported_history.born_on", born_on_days=json.dumps(sorted(days)), after=after, upto=upto)
+    return await tx.rows("imported_history.born_on", born_on_days=sorted(days), after=after, upto=upto)
 
 
 async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:
@@ -44,5 +43,5 @@ async def load_queued(tx: Transaction, *, limit: int) -> list[RecountMark]:
 
 async def load_queued_days(tx: Transaction, keys: Collection[str]) -> dict[str, str]:
     """Return the first day to recount for each of these patient keys that is queued."""
-    rows = await tx.rows("imported_history.queued_among", keys=json.dumps(sorted(keys))) if keys else ()
+    rows = await tx.rows("imported_history.queued_among", keys=sorted(keys)) if keys else ()
     return {row["patient_key"]: row["since_on"] for row in rows}

@@ -72,4 +72,4 @@ async def position(tx: Transaction, job: Job) -> Position:
 
 async def save_position(tx: Transaction, job: Job, end: Position) -> None:
     """Store that a job has done everything before this position."""
-    await tx.run("spans.move_to", job=job, passed_seq=end.seq - 1, resumes_at=json.dumps(end))
+    await tx.run("spans.move_to", job=job, passed_seq=end.seq - 1, resumes_at=end)

@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Awaitable, Callable
 from functools import partial
+from typing import override
 
 from workers.backlog.sender_batches import SenderBatches
 from workers.consumer.queue_consumer import Consumer
@@ -21,6 +22,7 @@ class BacklogWorker(Consumer):
         self.turns = self._batches.attach(self.has_work, halted=self._halted)
         self.consuming.set()  # There is no subscription to wait for.
 
+    @override
     async def run(self) -> None:
         """Process the backlog until stopped."""
         await process_backlog(self._batches, self._batches.run_once, self.has_work, self._stopping, self._failures)

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, nullcontext
 from dataclasses import dataclass
-from typing import Literal
+from typing import Literal, override
 
 from aio_pika.abc import AbstractChannel, AbstractConnection
 from aio_pika.exceptions import AMQPConnectionError, ChannelClosed, ChannelNotFoundEntity, ChannelPreconditionFailed
@@ -38,6 +38,7 @@ class Change:
     what: Literal["exchange", "queue", "binding", "policy"]
     name: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.verb} {self.what} {self.name}"
 

@@ -25,7 +25,7 @@ NOTHING = "^$"
 """The permission pattern that allows nothing."""
 
 
-Json = str | int | bool | list["Json"] | dict[str, "Json"]
+type Json = str | int | bool | list["Json"] | dict[str, "Json"]
 
 VHOST = "pmp"
 """The virtual host in the files. An import into one virtual host ignores it."""

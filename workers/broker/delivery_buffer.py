@@ -7,7 +7,7 @@ import tempfile
 from collections import deque
 from collections.abc import Callable, Iterable, Mapping
 from contextlib import suppress
-from typing import IO, Any, NamedTuple
+from typing import IO, Any, NamedTuple, override
 
 from messages.envelope import OriginalBody
 
@@ -27,7 +27,7 @@ class Delivered(NamedTuple):
     """Size and digest of a body that was too large. Then ``body`` has only its beginning."""
 
 
-BodyBytesMax = Callable[[Mapping[str, Any], str], int]
+type BodyBytesMax = Callable[[Mapping[str, Any], str], int]
 """Returns the size of the largest body to keep, from the message's properties and routing key."""
 
 
@@ -85,6 +85,7 @@ class DeliveryBuffer(asyncio.Queue[Delivered]):
         if self._file is not None:
             self._file.close()
 
+    @override
     def _get(self) -> Delivered:
         """Return the next message with its body. ``get`` and ``get_nowait`` call this."""
         delivery: Delivered = super()._get()

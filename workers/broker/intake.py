@@ -64,8 +64,8 @@ class _BrokerFailure:
     text: str
 
 
-_QueueDepths = Mapping[str, int]
-_ProbeResult = _QueueDepths | _MissingQueue | _BrokerFailure
+type _QueueDepths = Mapping[str, int]
+type _ProbeResult = _QueueDepths | _MissingQueue | _BrokerFailure
 _NO_CONFIRM = _BrokerFailure("RabbitMQ is not confirming messages, possibly because of a disk or memory alarm")
 
 

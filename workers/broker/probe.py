@@ -26,7 +26,7 @@ from workers.broker.findings import Finding, as_journal_only, finding
 from workers.broker.routing import is_queue_missing
 from workers.broker.topology import JOURNAL, MESSAGE_PRIORITY, SHARED_QUEUES, Plan
 
-Question = Callable[[AbstractChannel], Awaitable[object]]
+type Question = Callable[[AbstractChannel], Awaitable[object]]
 
 _CANARY_ERRORS: tuple[tuple[type[Exception], str], ...] = (
     (TimeoutError, "canary.silent"),

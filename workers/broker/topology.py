@@ -20,7 +20,7 @@ from typing import Any, Literal
 from messages.message import families as all_families
 from messages.message import kinds
 
-Version = tuple[int, int]
+type Version = tuple[int, int]
 """Major and minor version of RabbitMQ, ``(3, 10)``."""
 
 OLDEST_VERSION: Version = (3, 10)

@@ -28,7 +28,7 @@ from workers.infrastructure.retry import retrying
 
 log = structlog.get_logger("pmp.consumer")
 
-Handle = Callable[[Sequence[Delivered]], Awaitable[None]]
+type Handle = Callable[[Sequence[Delivered]], Awaitable[None]]
 """Processes a batch, and returns when all of it is committed."""
 
 CONNECTION_ERRORS = (AMQPError, ChannelInvalidStateError, ConnectionError, BrokerAway, TimeoutError)

@@ -4,7 +4,7 @@ from collections.abc import Sequence
 
 from store.contract import Transaction
 
-EncryptedChangeRecords = Sequence[tuple[int, bytes]]
+type EncryptedChangeRecords = Sequence[tuple[int, bytes]]
 """Encrypted change records with their sequence numbers, oldest first."""
 
 

@@ -26,7 +26,7 @@ log = structlog.get_logger("pmp.process")
 
 _LOG_DELAY_SECONDS = 0.002
 
-_Send = Callable[[Envelope, str], Awaitable[None]]
+type _Send = Callable[[Envelope, str], Awaitable[None]]
 """Sends a reply, as JSON, to the sender of a message."""
 
 

@@ -21,6 +21,7 @@ JournalCopy        yes           yes                 ``is_overtaken`` if its pla
 from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
+from typing import override
 
 from messages.envelope import Envelope, Key
 from store.contract import Store, Transaction
@@ -83,12 +84,14 @@ class FirstRedelivery(Source):
 
     is_late = True
 
+    @override
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed | None:
         """Enter the messages in the inbox, and log the earlier delivery of those that it left without an outcome."""
         claimed = await super().claim(tx, envelopes, now)
         await attempt_log.add_redeliveries(tx, claimed or (), now)
         return claimed
 
+    @override
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete any attempt counters. Another copy of a message may have left one."""
         if await inbox.has_counted_attempts(tx):
@@ -102,10 +105,12 @@ class Redelivery(Source):
     lost_attempts: int
     is_late = True
 
+    @override
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
         """Close the attempt in the log that operators see."""
         await attempt_log.end(tx, key)
 
+    @override
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Delete the attempt counters."""
         await _delete_attempt_counters(tx, envelopes)
@@ -120,10 +125,12 @@ class BacklogTurn(Redelivery):
         super().__init__(lost_attempts=max(turn.attempts - 2, 0))
         self._turn = turn
 
+    @override
     def received_at_of(self, key: Key) -> datetime:
         """Return the time of receipt that the backlog has stored."""
         return self._turn.messages[key].received_at
 
+    @override
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
         """Move the messages from the backlog to the inbox."""
         claimed = await inbox.claim_all(tx, envelopes, now)
@@ -144,10 +151,12 @@ class DeferredRow(Redelivery):
         self.waits_for = row.waits_for
         self.is_ordered = row.is_ordered
 
+    @override
     async def is_from_before_upgrade(self, store: Store) -> bool:
         """Compare the message's sequence number with the last one before the upgrade."""
         return self._row.seq <= await store.read(inbox.last_before_upgrade)
 
+    @override
     async def claim(self, tx: Transaction, _envelopes: Sequence[Envelope], now: datetime) -> Claimed | None:
         """Lock the deferred row, and reset the existing inbox row to the state of a newly claimed one."""
         if not await deferred.lock(tx, self._row):
@@ -158,6 +167,7 @@ class DeferredRow(Redelivery):
         claimed.anyone_waits = True  # Other deferred messages may be waiting behind this one.
         return claimed
 
+    @override
     async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
         """Delete the deferred row, unless this attempt has deferred the message again."""
         await deferred.remove(tx, self._row)
@@ -198,6 +208,7 @@ class Recovery(Source):
     _authorizations: _FormerAuthorizations = field(default_factory=_FormerAuthorizations, init=False)
     is_overtaken = True
 
+    @override
     async def claim(self, tx: Transaction, envelopes: Sequence[Envelope], now: datetime) -> Claimed:
         """Enter the messages in the inbox, with their original place in the order of receipt (rule 49)."""
         claimed = await inbox.claim_all(tx, envelopes, now)
@@ -207,6 +218,7 @@ class Recovery(Source):
         await self._authorizations.grant(tx, [sender for sender, _message_id in claimed], self.accepted_for)
         return claimed
 
+    @override
     async def finish(self, tx: Transaction, _envelopes: Sequence[Envelope]) -> None:
         """End the authorizations again, and apply the later changes that could not find the recovered records."""
         await self._authorizations.revoke(tx)
@@ -224,10 +236,12 @@ class JournalCopy(Recovery):
         self.is_overtaken = place.is_overtaken
         self.lost_attempts = lost_attempts
 
+    @override
     async def end_attempt(self, tx: Transaction, key: Key) -> None:
         """Close the attempt, which is logged after an interrupted recovery."""
         await attempt_log.end(tx, key)
 
+    @override
     async def finish(self, tx: Transaction, envelopes: Sequence[Envelope]) -> None:
         """Apply any later changes to the recovered records, and delete the attempt counters."""
         if self.is_overtaken:

@@ -23,7 +23,7 @@ from workers.infrastructure.retry import retrying
 
 log = structlog.get_logger("pmp.start")
 
-StoreOpener = Callable[[], AbstractAsyncContextManager[Store]]
+type StoreOpener = Callable[[], AbstractAsyncContextManager[Store]]
 """A function that opens the database as an async context manager."""
 
 _GC_THRESHOLD = 50_000

@@ -24,7 +24,7 @@ _SLOW_ALERTS_LIFETIME = timedelta(minutes=5)
 PROBE_SECONDS = 1.0
 """How long to wait for the trial write that detects a full disk. Monitoring must get its response within two seconds."""
 
-CountQueues = Callable[[], Awaitable[Sequence[Depth]]]
+type CountQueues = Callable[[], Awaitable[Sequence[Depth]]]
 
 
 class BrokerCounter:

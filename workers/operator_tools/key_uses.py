@@ -60,7 +60,7 @@ REPORT_KEY_DATA: Final = {REPORTS: "key_uses.next_of_reports", DOCUMENTS: "key_u
 """The kinds of data that report keys encrypt, and how ``ids_in_use`` labels their keys."""
 _AT_LEAST_ONE: Final = 1
 """Stands for a count that no sentence will show."""
-_CountsByData = Mapping[str, Mapping[str, int]]
+type _CountsByData = Mapping[str, Mapping[str, int]]
 """For each kind of data, the number of items that each report key encrypts."""
 
 

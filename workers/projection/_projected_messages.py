@@ -7,6 +7,7 @@ The cursor moves last. So after a crash the step is repeated, and may find some 
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import partial
+from itertools import batched
 from typing import NamedTuple
 
 from handlers.reviews.backlog import Backlog
@@ -159,8 +160,8 @@ class MessageProjector:
     async def _link_searched_names(self, after_seq: int, last_seq: int) -> None:
         """Link the names that these messages were the first to search for."""
         names = await self.db.read(partial(similar_names.load_first_searched, after=after_seq, upto=last_seq))
-        for start in range(0, len(names), _SEARCHED_NAMES_AT_ONCE):
-            await self.db.write(partial(link_searched_names, names=names[start : start + _SEARCHED_NAMES_AT_ONCE]))
+        for batch in batched(names, _SEARCHED_NAMES_AT_ONCE):
+            await self.db.write(partial(link_searched_names, names=batch))
 
     async def _add_number_pairs(self, backlog: Backlog) -> None:
         """Store the prescribers' numbers that are new, so that the records are counted for the right accounts."""
@@ -168,8 +169,8 @@ class MessageProjector:
         if not pairs:
             return
         new_pairs = await self.db.read(partial(prescriber_numbers.find_unseen, pairs=pairs))
-        for start in range(0, len(new_pairs), _NUMBER_PAIRS):
-            await self.db.write(partial(prescriber_numbers.add_pairs, pairs=new_pairs[start : start + _NUMBER_PAIRS]))
+        for batch in batched(new_pairs, _NUMBER_PAIRS):
+            await self.db.write(partial(prescriber_numbers.add_pairs, pairs=batch))
 
     async def _add_new_records(self, records: Sequence[PatientRecord], reviews: Sequence[Review], mode: _Mode) -> None:
         results = await self.db.read(

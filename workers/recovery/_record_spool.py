@@ -6,7 +6,7 @@ from typing import IO, NamedTuple
 
 from workers.recovery.record_format import ChangeRecord, LineReader
 
-RecordPath = Sequence[ChangeRecord]
+type RecordPath = Sequence[ChangeRecord]
 """Consecutive change records from the backup to the end of one branch. They are headers, which means that they lack rows."""
 
 

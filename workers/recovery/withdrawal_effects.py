@@ -26,7 +26,7 @@ RECOVERY_ACTOR: Final = "pmp recover"
 _NO_MESSAGE_SEQ: Final = 0
 """Stands for the inbox number in a row that no message has written."""
 
-LostRow = Mapping[str, Any]
+type LostRow = Mapping[str, Any]
 """The columns of a row in a change record, by name."""
 
 

@@ -20,7 +20,7 @@ from store.recovery.later_index import Subject
 from workers.recovery import withdrawal_effects as effects
 from workers.recovery.withdrawal_effects import LostRow
 
-_Effect = Callable[[Context], Awaitable[object]]
+type _Effect = Callable[[Context], Awaitable[object]]
 
 
 @dataclass(frozen=True, slots=True)

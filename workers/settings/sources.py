@@ -6,7 +6,7 @@ import os
 import re
 from collections.abc import Collection, Iterable, Mapping
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Literal
+from typing import TYPE_CHECKING, Any, Literal, override
 
 from pydantic.fields import FieldInfo
 from pydantic_settings import EnvSettingsSource
@@ -38,6 +38,7 @@ _MISPLACED_SIMILARITY = 0.8
 class Variables(EnvSettingsSource):
     """Reads the environment. A value with wrong JSON is kept, so that it is reported together with all other errors."""
 
+    @override
     def decode_complex_value(self, field_name: str, field: FieldInfo, value: Any) -> Any:
         """Decode JSON. If that fails, return the text, which the field's validation then reports."""
         try:

@@ -4,6 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import date, timedelta
+from itertools import batched
 from random import Random
 from typing import Any
 
@@ -91,8 +92,8 @@ def write_story(users: Sequence[User], quota: int, chance: Random) -> Story:
 
 
 def _import(script: Script, day: int, kind: str, rows: Sequence[Mapping[str, Any]]) -> None:
-    for start in range(0, len(rows), _BATCH_ROWS):
-        script.add_message(day, 6, f"import.{kind}", {"rows": rows[start : start + _BATCH_ROWS]})
+    for batch in batched(rows, _BATCH_ROWS):
+        script.add_message(day, 6, f"import.{kind}", {"rows": batch})
 
 
 def _import_licenses(story: Story, day: int, *, shows_renewals: bool) -> None:

@@ -10,7 +10,7 @@ from messages.dispensation import DispensationRecordSubmitted
 from messages.message import Message
 from messages.record_layout import JSON_NAMES, VERSION
 
-Schema = dict[str, Any]
+type Schema = dict[str, Any]
 
 DEFAULT_PREFIX = "Defaults to"
 """How a description introduces the field's default."""

@@ -30,7 +30,7 @@ from messages.samples import load_plain_sample
 from notifier.styles import PROGRAMME_NAME
 
 _TEMPLATES = load_templates("frontends.http_api.guide")
-_Render = Callable[..., Response]
+type _Render = Callable[..., Response]
 
 
 def guide_routes(programme_name: str = PROGRAMME_NAME) -> Sequence[BaseRoute]:

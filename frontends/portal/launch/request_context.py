@@ -4,7 +4,7 @@ It ignores the portal's usual cookies.
 """
 
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, override
 
 from pydantic import BaseModel
 
@@ -24,6 +24,7 @@ class LaunchContext(RequestContext):
 
     keys: LaunchKeys
 
+    @override
     async def check_session(self) -> None:
         """Ask the workers who the user is.
 
@@ -33,17 +34,20 @@ class LaunchContext(RequestContext):
         fields = {"session": self.session, "request_id": self.keys.request_id}
         self.visitor = parse_result(await Sender(self.site, self.secret).send(SessionChecked, fields), SignedIn)
 
+    @override
     async def send(self, model: type[Message], /, *, acting: str = "", **fields: Any) -> Answer:
         """Send a message about the launch's request, or the user's acceptance of the terms."""
         if model is AccountTermsAccepted:
             return await super().send(model, acting=acting, **fields)
         return await super().send(model, acting=acting, session=self.session, request_id=self.keys.request_id, **fields)
 
+    @override
     async def read[Parsed: BaseModel](
         self, model: type[Message], returns: type[Parsed], /, *, acting: str = "", **fields: Any
     ) -> Parsed:
         """Ask a question from the launch's session."""
         return await super().read(model, returns, acting=acting, session=self.session, **fields)
 
+    @override
     def _cookie(self, name: str) -> str:
         return self.keys.session.text if name in (SESSION_COOKIE, BROWSER_COOKIE) else ""

@@ -50,7 +50,7 @@ _RATE_LIMIT_FACTOR: Final = 10
 """The rate limit for launch steps, as a multiple of that for public forms. A whole hospital may share one IP address."""
 _LIMITED_STEPS: Final = 2
 
-_Step = Callable[[Site, EhrClient, Request], Awaitable[Response]]
+type _Step = Callable[[Site, EhrClient, Request], Awaitable[Response]]
 
 
 def launch_routes(site: Site) -> list[Route]:

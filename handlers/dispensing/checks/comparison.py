@@ -8,6 +8,7 @@ This module groups the records by fill and loads what is stored. ``_stored_fill.
 
 from collections import defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
+from itertools import batched
 from typing import Any, NamedTuple
 
 from handlers.dispensing.checks._stored_fill import (
@@ -37,9 +38,9 @@ class SentRecord(NamedTuple):
     line: int = 0
 
 
-Differences = dict[SentRecord, Finding]
+type Differences = dict[SentRecord, Finding]
 """The records that are not in effect as they were sent, each with its warning."""
-FillId = tuple[str, str, int]
+type FillId = tuple[str, str, int]
 """The dispenser, the normalized prescription number and the fill number."""
 
 
@@ -61,8 +62,8 @@ async def compare_with_stored(
         records_by_fill[identify_fill(record.content)].append(record)
     sent_fills = list(records_by_fill.values())
     differences: Differences = {}
-    for start in range(0, len(sent_fills), BATCH_RECORDS):
-        differences |= await _compare_page(tx, sent_fills[start : start + BATCH_RECORDS], outdated, kept)
+    for batch in batched(sent_fills, BATCH_RECORDS):
+        differences |= await _compare_page(tx, batch, outdated, kept)
     return differences
 
 
@@ -72,8 +73,8 @@ async def find_remaining_records(tx: Transaction, voided: Sequence[Content]) -> 
     differences = await compare_with_stored(tx, voids)
     ambiguous = await stored_fills.select_with_other_records(tx, (content.identity for content in voided))
     unexplained = [void for void in voids if void.content.identity in ambiguous and void not in differences]
-    for start in range(0, len(unexplained), BATCH_RECORDS):
-        differences |= await _find_active_corrections(tx, unexplained[start : start + BATCH_RECORDS])
+    for batch in batched(unexplained, BATCH_RECORDS):
+        differences |= await _find_active_corrections(tx, batch)
     return differences
 
 

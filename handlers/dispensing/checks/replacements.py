@@ -11,7 +11,7 @@ a replacement, and only the stored history shows that it is a repetition.
 from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from datetime import date
-from itertools import chain, dropwhile, groupby, pairwise, zip_longest
+from itertools import batched, chain, dropwhile, groupby, pairwise, zip_longest
 from operator import attrgetter
 from typing import Final, NamedTuple
 
@@ -59,8 +59,8 @@ async def order_replacements(tx: Transaction, runs: list[StoredRun]) -> list[Sto
         return runs
     voids = list(_find_voids_after_new_records(runs))
     void_lines: dict[int, int] = {}  # By the line of each record that must follow that void.
-    for start in range(0, len(voids), BATCH_RECORDS):
-        void_lines |= await _select_replacements(tx, voids[start : start + BATCH_RECORDS])
+    for batch in batched(voids, BATCH_RECORDS):
+        void_lines |= await _select_replacements(tx, batch)
     return _move_after_voids(runs, void_lines) if void_lines else runs
 
 

@@ -9,7 +9,7 @@ from store.contract import Transaction
 from store.dispensing import reported_days
 from store.dispensing.dispensers import Dispenser
 
-_DispenserDay = tuple[str, date]
+type _DispenserDay = tuple[str, date]
 """A dispenser's key, and a day."""
 
 

@@ -27,7 +27,7 @@ _NO_NUMBER: Final = ""
 _EXPORT_DELAY: Final = timedelta(hours=12)
 """An export that runs before noon is taken to end with the previous day."""
 
-MissingData = dict[AwaitedRecord, AwaitedChange]
+type MissingData = dict[AwaitedRecord, AwaitedChange]
 """Each record or file to wait for, with the change that ends the wait."""
 
 

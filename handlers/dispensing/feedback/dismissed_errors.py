@@ -13,7 +13,7 @@ from store.dispensing.dismissed_errors import RejectedRecord
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.failed_files import AwaitedRecord
 
-_Context = HandlerContext[DispenserErrorDismissed]
+type _Context = HandlerContext[DispenserErrorDismissed]
 
 _NOT_OPEN: Final = Refuse(
     "no_open_errors",

@@ -26,7 +26,7 @@ from store.dispensing.dispensers import Dispenser
 
 _ROWS_MAX: Final = 5000
 """A notice cannot have more rows (notifier/template_variables.py). So many faults make an attachment of about 3 MB."""
-_Variables = dict[str, JsonValue]
+type _Variables = dict[str, JsonValue]
 
 
 async def mail_reports(

@@ -30,8 +30,8 @@ _RECOMPUTED_CHECKS: Final = ("R33", "R34")
 It does not find most warnings that a fill is reported twice (R32), so those are kept from the earlier report while
 both records are active.
 """
-_StoredReport = Mapping[str, Any]
-_Warnings = dict[str, str | None]
+type _StoredReport = Mapping[str, Any]
+type _Warnings = dict[str, str | None]
 """A key that identifies each warning about the stored result, with the label of its pharmacy."""
 
 

@@ -27,8 +27,8 @@ from messages.record_layout import VERSION
 from store.dispensing import error_subjects, pharmacy_numbers, stored_fills
 from store.dispensing.dispensations import Content
 
-_Context = HandlerContext[DispensationFileUploaded, ParsedSubmission]
-_Fields = dict[str, str]
+type _Context = HandlerContext[DispensationFileUploaded, ParsedSubmission]
+type _Fields = dict[str, str]
 """The values that a record has, by their ASAP fields."""
 
 _OTHER_PATIENT: Final = (

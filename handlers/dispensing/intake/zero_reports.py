@@ -23,7 +23,7 @@ from store.contract import format_db_timestamp
 from store.dispensing import dispensations, dispenser_histories, dispensers, failed_files, reported_days
 from store.dispensing.dispensers import Dispenser, DispenserHistory, Period
 
-_Context = HandlerContext[DispensationZeroReported]
+type _Context = HandlerContext[DispensationZeroReported]
 
 
 @handles(DispensationZeroReported)

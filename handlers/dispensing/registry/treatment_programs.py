@@ -24,7 +24,7 @@ from store.dispensing.dispensations import Content
 from store.dispensing.dispensers import Dispenser
 from store.dispensing.treatment_statuses import PROGRAM, TREATMENT_MARK, UNDECIDED, Status
 
-_Run = tuple[PharmacyRegistration, Sequence[Content]]
+type _Run = tuple[PharmacyRegistration, Sequence[Content]]
 
 
 class _Sign(NamedTuple):

@@ -38,7 +38,7 @@ from store.history.approvals import CollectedPage
 from store.history.fills import Position, get_position
 from store.history.requests import Request
 
-_Context = HandlerContext[HistoryReportCollected]
+type _Context = HandlerContext[HistoryReportCollected]
 
 _PAGE_FILLS: Final = FILLS_MAX
 _CHECKED_AT_ONCE_MIN: Final = 200

@@ -7,6 +7,7 @@ must be in the report too. Otherwise the totals would reveal that a hidden one e
 import sys
 from collections.abc import Sequence
 from dataclasses import dataclass, field
+from itertools import batched
 from typing import Any, Final
 
 from handlers.context import HandlerContext
@@ -57,8 +58,7 @@ class LinkedNumbers:
 
     async def _is_any_visible(self, rows: Sequence[Row]) -> bool:
         context = self.context
-        for start in range(0, len(rows), _CHECKED_AT_ONCE):
-            batch = rows[start : start + _CHECKED_AT_ONCE]
+        for batch in batched(rows, _CHECKED_AT_ONCE):
             fills = await build_fills_from_rows(context.tx, batch, context.policy, context.today)
             if await select_visible_fills(context.tx, fills, "investigator"):
                 return True

@@ -22,7 +22,7 @@ from store.accounts import prescriber_numbers
 from store.contract import Row, Transaction
 from store.history import fills, fills_by_prescriber
 
-FullName = tuple[str, str]
+type FullName = tuple[str, str]
 """A last name and a first name."""
 
 _LAST_NAME: Final = "PRE05"

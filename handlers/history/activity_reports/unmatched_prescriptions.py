@@ -22,7 +22,7 @@ from store.patients import proposals
 from store.reviews import treatments
 from store.reviews.treatments import PatientRecord, RecordKey
 
-_CourseId = tuple[str, str]
+type _CourseId = tuple[str, str]
 """The first day and the person of a course, which identify it among those of one patient ID and prescriber."""
 
 

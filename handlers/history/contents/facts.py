@@ -30,9 +30,9 @@ _CAREFUL_MME: Final = 50
 _ANIMAL_FILLS_MAX: Final = 1000
 _SEX_CODES: Final = ("F", "M", "U")
 
-_Drug = tuple[str, str]
+type _Drug = tuple[str, str]
 """A drug's category and ingredient. The category is sedative, gabapentinoid, opioid, or treatment (of opioid addiction)."""
-_Describer = Callable[[Collection[_Drug]], str]
+type _Describer = Callable[[Collection[_Drug]], str]
 """Describes a combination among drugs that are used at the same time, or returns an empty string if it is not there."""
 
 

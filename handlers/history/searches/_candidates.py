@@ -23,7 +23,7 @@ AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrato
 
 _STREET: Final = "PAT12"
 
-Candidates = Mapping[str, ListedPerson]
+type Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
 
 

@@ -19,7 +19,7 @@ from store.history.requests import Request
 from store.registration import agencies
 from store.reviews import reviews
 
-_ListContext = HandlerContext[HistoryRequestsListed]
+type _ListContext = HandlerContext[HistoryRequestsListed]
 
 _WITHOUT_PATIENT: Final = {
     "patient": None,

@@ -28,7 +28,7 @@ _NO_ROSTER = "The card's status is unknown because the program has not yet recei
 _ENDED_SHARE_MAX: Final = 0.2
 """Few cards are revoked between two lists. An old list, or one with shifted birth dates, ends most of them."""
 
-_Loading = HandlerContext[CardRosterReceived] | HandlerContext[CardListLoaded]
+type _Loading = HandlerContext[CardRosterReceived] | HandlerContext[CardListLoaded]
 
 
 @handles(CardRosterReceived)

@@ -45,7 +45,7 @@ from store.contract import Transaction
 from store.history import approvals, requests, searches
 from store.history.requests import Request
 
-_ListContext = HandlerContext[HistoryRequestsListed]
+type _ListContext = HandlerContext[HistoryRequestsListed]
 
 _PAGE: Final = 50
 

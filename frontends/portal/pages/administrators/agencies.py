@@ -2,7 +2,7 @@
 
 import re
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, override
 
 from pydantic import ValidationError
 from starlette.responses import Response
@@ -31,6 +31,7 @@ _BACK: Final = ("Agencies", "/admin/agencies")
 class _PeopleField(Text):
     """A text area with one name and email address per line. A table pasted with its header row works too."""
 
+    @override
     def read(self, posted: FormData) -> Any:
         """Return the people, or None if the field is empty."""
         # The final newline tells the table reader that the last line was not cut off.

@@ -5,7 +5,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from datetime import date, timedelta
-from typing import Any, Final, get_args
+from typing import Any, Final, get_args, override
 
 from pydantic import TypeAdapter, ValidationError
 from starlette.exceptions import HTTPException
@@ -78,6 +78,7 @@ _EMAIL: Final = TypeAdapter[str](Email)
 class _AddressesField(Text):
     """Several email addresses, on separate lines or between commas."""
 
+    @override
     def read(self, posted: FormData) -> list[str] | None:
         """Return the addresses."""
         addresses = parse_addresses(posted.get(self.name))
@@ -92,6 +93,7 @@ class _AddressesField(Text):
                 ) from None
         return addresses or None
 
+    @override
     def inputs(self, value: Any) -> list[tuple[str, str]]:
         """Return one address on each line."""
         return [(self.name, "\n".join(value))]

@@ -7,7 +7,7 @@ import asyncio
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import date
-from typing import Final
+from typing import Final, override
 
 import structlog
 from starlette.exceptions import HTTPException
@@ -95,6 +95,7 @@ DECIDED: Final = frozenset({"approved", "rejected", "withdrawn", "expired"})
 class Addresses(Text):
     """One or more email addresses."""
 
+    @override
     def read(self, posted: FormData) -> list[str] | None:
         """Return the addresses. Commas, semicolons or spaces may separate them, and each may have a name."""
         return parse_addresses(posted.get(self.name)) or None

@@ -6,7 +6,7 @@ a reason.
 """
 
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, override
 
 from starlette.exceptions import HTTPException
 from starlette.responses import Response
@@ -52,6 +52,7 @@ _EXPIRED: Final = "These search results have expired. Please search again."
 class _PersonChoice(Choice):
     """A choice of candidates by number. The back end validates them, so a double click's second click still gets the report."""
 
+    @override
     def read(self, posted: FormData) -> Any:
         texts = posted.texts.getlist(self.name)
         return [int(text) for text in texts if text.isdecimal() and len(text) < 4] or None

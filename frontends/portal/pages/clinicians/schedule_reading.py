@@ -6,7 +6,7 @@ user then says whether these are infants. Either answer can show that the list i
 
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Any, Final
+from typing import Any, Final, override
 
 from starlette.responses import Response
 
@@ -36,6 +36,7 @@ _SAMPLE_CHARS_MAX: Final = 40
 class _PastedText(Text):
     """A text whose leading tabs are kept, because they are empty cells."""
 
+    @override
     def read(self, posted: FormData) -> str | None:
         text = posted.get(self.name)
         return text if text.strip() else None
