@@ -32,23 +32,14 @@ class Approval(NamedTuple):
     pages: Sequence[CollectedPage]
 
 
-class ApprovedPerson(NamedTuple):
-    """The patient whom an administrator approved, with an ID for each home in the patient's records at that time."""
-
-    patient_id: str
-    home_ids: frozenset[str]
+async def set_home_ids(tx: Transaction, request_id: str, home_ids: Collection[str]) -> None:
+    """Store the patient whom an approval covers, by an ID for each home in the patient's records."""
+    await tx.run("approvals.set_subject", request_id=request_id, approved_subject={"home_ids": sorted(home_ids)})
 
 
-async def set_person(tx: Transaction, request_id: str, patient_id: str, home_ids: Collection[str]) -> None:
-    """Store the patient whom an approval covers."""
-    subject = {"patient_id": patient_id, "home_ids": sorted(home_ids)}
-    await tx.run("approvals.set_subject", request_id=request_id, approved_subject=subject)
-
-
-async def load_person(tx: Transaction, request_id: str) -> ApprovedPerson | None:
-    """Return the patient whom an approval covers, if it names one."""
-    subject = (await load(tx, request_id)).subject
-    return ApprovedPerson(subject["patient_id"], frozenset(subject["home_ids"])) if subject else None
+async def load_home_ids(tx: Transaction, request_id: str) -> set[str]:
+    """Return the homes of the patient whom an approval covers. There are none if it names nobody."""
+    return set((await load(tx, request_id)).subject.get("home_ids", ()))
 
 
 async def load(tx: Transaction, request_id: str) -> Approval:

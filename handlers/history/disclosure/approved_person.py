@@ -3,7 +3,7 @@
 For example, a request for Ann Lee fits two women. The administrator sees both with their addresses, and approves one. The
 investigator gets her report, and never learns of the other.
 
-A patient's ID changes when a namesake appears, and with each merge or separation. So the approval also stores an ID for each
+A patient's ID changes when a namesake appears, and with each merge or separation. So the approval stores an ID for each
 of the person's homes, by which her records are recognized later.
 """
 
@@ -17,6 +17,7 @@ from handlers.history.disclosure.review_credit import keys_without_fills
 from handlers.outcomes import Refuse
 from handlers.patients.candidates import LISTED_MAX
 from handlers.patients.matches import Match
+from handlers.patients.namesakes import parse_record
 from handlers.patients.persons import LoadedPatient
 from handlers.patients.search import Search, resolve_patient_ids
 from handlers.patients.views import record_message_view
@@ -24,6 +25,7 @@ from messages.history import Animal, Criteria, HistoryRequestDecided
 from store.dispensing import number_holders
 from store.history import approvals
 from store.history.requests import Request
+from store.reviews import corrections
 
 _NOT_ONE_PERSON: Final = (
     "The approval does not identify one patient in the current records, which ended it. Please submit a new request."
@@ -72,7 +74,7 @@ async def approve_person(context: HandlerContext[HistoryRequestDecided], request
             f"The records may be two people's. Decide possible mix-up no. {numbers[0]}, and then approve the request."
         )
         raise Refuse("not_ready", text, field="decision", keeps_writes=True)
-    await approvals.set_person(context.tx, request.request_id, patient.patient_id, _collect_home_ids(patient))
+    await approvals.set_home_ids(context.tx, request.request_id, _collect_home_ids(patient))
     await record_message_view(context, "approval", [patient.patient_id], **details)
 
 
@@ -91,17 +93,15 @@ def _choose_candidate(choice: ApprovalChoice, patient_id: str | None) -> Match |
 async def find_approved_person(context: AnyContext, search: Search, request: Request) -> Sequence[Match]:
     """Return the person whom an approval covers now, or nobody. End an approval that could mean several."""
     choice = await find_approval_choice(search, request)
-    approved = await approvals.load_person(context.tx, request.request_id)
-    if approved is None:  # Nobody fit at the approval, or it is from before release 0.18.0.
+    home_ids = await approvals.load_home_ids(context.tx, request.request_id)
+    if not home_ids:  # Nobody fit at the approval, or it is from before release 0.18.0.
         matches = [choice.only] if choice.only else choice.candidates
     else:
-        at_home = [
-            match
-            for match in choice.candidates
-            if _collect_home_ids(search.known[match.patient_id]) & approved.home_ids
-        ]
+        at_home = [match for match in choice.candidates if _collect_home_ids(search.known[match.patient_id]) & home_ids]
         # Nobody is at a known home if pharmacies have corrected the address in all of the person's records.
-        matches = at_home or [match for match in choice.candidates if match.patient_id == approved.patient_id]
+        matches = at_home or [
+            match for match in choice.candidates if await _load_former_home_ids(search, match.patient_id) & home_ids
+        ]
     if len(matches) > 1:
         await end_approval(context, request, _NOT_ONE_PERSON)
     return matches
@@ -115,6 +115,15 @@ async def end_approval(context: AnyContext, request: Request, reason: str) -> Ne
 
 def _collect_home_ids(patient: LoadedPatient) -> set[str]:
     return {entry.id_by_home for entry in patient.entries}
+
+
+async def _load_former_home_ids(search: Search, patient_id: str) -> set[str]:
+    """Return the homes in all versions of a patient's records. The patient's ID may have been a namesake's before."""
+    rows = [entry.row for entry in search.known[patient_id].entries]
+    versions = await corrections.load_versions(
+        search.tx, {(row["dispenser"], row["prescription_number"]) for row in rows}
+    )
+    return {parse_record(row).id_by_home for row in versions}
 
 
 async def _find_fitting_and_similar(

@@ -201,7 +201,5 @@ async def _load_requested_person(tx: Transaction, request: Request) -> _Requeste
     names = Names.written(criteria.last_name, criteria.first_name)
     query = PatientQuery(names, criteria.date_of_birth.isoformat(), criteria.gender or "", (criteria.zip or "")[:5])
     animal = Animal.model_validate_json(request.animal) if request.animal else None
-    approved = await approvals.load_person(tx, request.request_id)
-    return _RequestedPerson(
-        query, middle_words(criteria.middle_name or ""), approved.home_ids if approved else (), animal
-    )
+    home_ids = await approvals.load_home_ids(tx, request.request_id)
+    return _RequestedPerson(query, middle_words(criteria.middle_name or ""), home_ids, animal)
