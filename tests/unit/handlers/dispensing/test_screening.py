@@ -101,7 +101,8 @@ async def test_rule_40_a_late_record_is_stored_and_marked(
 ) -> None:
     """The day sold counts, or else the day filled. A veterinarian has seven days."""
     await register(bench, dispenser_kind=kind)
-    report = await hand_in(bench, file("T1", dispensing("1", **fields, PAT20="02" if kind == "veterinarian" else "01")))
+    animal = {"PAT20": "02", "PAT23": "REX"} if kind == "veterinarian" else {}
+    report = await hand_in(bench, file("T1", dispensing("1", **fields, **animal)))
     assert await kept(bench) == [("late", "R31") if is_late else ("", "")]
     assert counts_above_zero(report) == {"stored": 1} | ({"with_warnings": 1} if is_late else {})
 
