@@ -12,8 +12,12 @@ from typing import IO, Final
 
 _BLOCK_BYTES: Final = 64 * 1024
 _ASK_FTFY: Final = "pmp.ftfy"
-_RUN: Final = re.compile(rb"(?<=[A-Z]{2})[\xc9\xcb\xcd\xd3\xda](?=[\x8a\x92\x94\x96\x97\xa0-\xb7])|.[\x80-\xfd]*")
-"""A run ends after the É of JOSÉ’S or JOSÉ§, which would otherwise pass for UTF-8. It never holds UTF-16's mark, FF FE."""
+_RUN: Final = re.compile(
+    rb"(?<=[A-Z]{2})[\xc9\xcb\xcd\xd3\xda](?=[\x8a\x8e\x92\x94\x96\x97\xa0-\xb7])"  # JOSÉ’S, JOSÉ§, KRÍŽ
+    rb"|[\xcd\xd3\xda](?=[\x8a\x8e\x92\x9a\x9e\xa0][A-Za-z])"  # LÍŠKA, Ó’Neill
+    rb"|.[\x80-\xfd]*"
+)
+"""A run ends after such a capital in Windows-1252, which would otherwise pass for UTF-8. It never holds UTF-16's mark, FF FE."""
 
 
 def decode_file(raw: bytes) -> str:

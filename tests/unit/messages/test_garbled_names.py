@@ -81,7 +81,14 @@ def test_a_short_text_is_the_same_in_every_encoding(text, encoding):
     assert decode_file(text.encode(encoding)) == text
 
 
-@pytest.mark.parametrize("text", ["PeÃ±a", "JOSE\u0301", "KAʻIULANI", "MəMMəDOV", "Mawutɔ", "TNFα", "Wang王", "김 😀"])
+@pytest.mark.parametrize("name", ["KRÍŽ", "LÍŠKA", "RÚŽICKA", "Úštek", "Ó’Neill", "Ó\xa0Briain"])
+def test_a_name_in_windows_1252_does_not_pass_for_utf8(name):
+    assert f"*{name}*" in read_both_ways(file_of(record({"PAT07": name})).decode().encode("cp1252"))[0]
+
+
+@pytest.mark.parametrize(
+    "text", ["PeÃ±a", "JOSE\u0301", "KAʻIULANI", "MəMMəDOV", "Mawutɔ", "Kɔku", "TNFα", "Wang王", "김 😀", "Ӓлия ښ"]
+)
 def test_utf8_is_not_changed(text):
     assert decode_file(text.encode()) == text
 
