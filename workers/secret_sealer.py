@@ -4,7 +4,7 @@ import secrets
 from datetime import UTC, datetime
 from functools import lru_cache
 
-from messages.errors import FieldFault, Invalid
+from messages.errors import FieldFault, Invalid, Misconfigured
 from messages.message import Message, is_sealed, sealed_fields
 from messages.sealing_key import Contents, SealingKey
 
@@ -20,6 +20,8 @@ class SecretSealer:
     """
 
     def __init__(self, key: SealingKey, sender: str) -> None:
+        if not is_sealed(f"{key.key_id}.{'A' * _BOX_CHARS_MIN}"):
+            raise Misconfigured("The key_id must be the ID that `pmp keys public` prints, without spaces.")
         self._key = key
         self._sender = sender
         self._seed = secrets.token_bytes(32)

@@ -152,6 +152,12 @@ def test_a_key_of_another_form_is_refused_at_once(text):
         SealingKey("k1", text)
 
 
+@pytest.mark.parametrize("key_id", ["", "k1\n", "K1"])
+def test_a_mistyped_key_id_is_not_blamed_on_a_users_password(key_id):
+    with pytest.raises(Misconfigured, match="key_id"):
+        Recorder(SealingKey(key_id, VAULT.sealing_key.public_key))
+
+
 @pytest.mark.parametrize("text", ["2026-11-24T03:41:42", "2026-11-24", "yesterday", "0226-01-01T00:00:00Z"])
 async def test_a_timestamp_needs_a_time_zone_and_a_plausible_year(text):
     fields = json.loads(load_sample(RegistrationDocumentReceived)) | {"received_at": text}
