@@ -26,6 +26,16 @@ _API_DESCRIPTION = (
     "Messages for a prescription monitoring program. "
     "A message takes effect only once, no matter how many times it is sent."
 )
+_EVENT_CAUSE: Document = {
+    "correlationId": {
+        "location": "$message.header#/correlation_id",
+        "description": "The ID of the message that caused the event. An event from a scheduled job has none.",
+    },
+    "headers": {
+        "type": "object",
+        "properties": {"sender": {"type": "string", "description": "The RabbitMQ user who sent that message."}},
+    },
+}
 _PROBLEM_JSON = "application/problem+json"
 _PROBLEM: Document = {
     "type": "object",
@@ -248,14 +258,19 @@ def asyncapi() -> Document:
         "defaultContentType": JSON,
         "channels": channels,
         "operations": operations,
-        "components": {"messages": messages, "schemas": _schemas(plain_secrets=False)},
+        "components": {
+            "messages": messages,
+            "messageTraits": {"cause": _EVENT_CAUSE},
+            "schemas": _schemas(plain_secrets=False),
+        },
     }
 
 
 def _event_messages() -> Document:
     """Describe each event. Its name is the routing key, and the property ``type``."""
+    trait = {"$ref": "#/components/messageTraits/cause"}
     return {
-        name: {"name": name, "contentType": JSON, "payload": build_event_schema(fields)}
+        name: {"name": name, "contentType": JSON, "payload": build_event_schema(fields), "traits": [trait]}
         for name, fields in events().items()
     }
 
