@@ -44,6 +44,7 @@ def ask(message_type: str, fields: Mapping[str, object]) -> Answer:
         try:
             return pmp.ask(message_type, fields, message_id=message_id, is_final=True)
         except BrokerAway as error:
+            print(error)  # Its text tells an outage from a wrong password.
             message_id = error.message_id
             time.sleep(5)
 
