@@ -14,7 +14,6 @@ from datetime import UTC, datetime, timedelta
 from pathlib import Path
 from statistics import median
 
-from bench.checkouts import find_python
 from frontends.console.app import console_app
 from frontends.console.sessions import RIGHTS
 from store.statements import statements
@@ -54,6 +53,8 @@ async def _measure(folder: Path) -> None:
 
 
 def _run_in(checkout: Path) -> list[float]:
+    from bench.checkouts import find_python  # noqa: PLC0415 - this file also runs on 0.17.0, which lacks it
+
     variables = os.environ | {"PYTHONPATH": str(checkout)}
     output = subprocess.check_output([find_python(checkout), "-P", __file__], cwd=checkout, env=variables)
     return [float(line) for line in output.split()]

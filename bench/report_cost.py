@@ -16,7 +16,6 @@ from datetime import timedelta
 from pathlib import Path
 from statistics import median
 
-from bench.checkouts import find_python
 from bench.installation import SESSIONS
 from handlers.history.contents.report import ReportRequest, build_report  # Every release has this path.
 from handlers.secrets import held_messages
@@ -71,6 +70,8 @@ async def _answer_turns() -> None:
 
 
 def _start(checkout: Path, url: str) -> subprocess.Popen[str]:
+    from bench.checkouts import find_python  # noqa: PLC0415 - this file also runs on 0.17.0, which lacks it
+
     variables = os.environ | {"PYTHONPATH": str(checkout), "PMP_STORE": url}
     command, pipe = [find_python(checkout), "-P", __file__], subprocess.PIPE
     return subprocess.Popen(command, cwd=checkout, env=variables, stdin=pipe, stdout=pipe, text=True)
