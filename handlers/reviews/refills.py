@@ -25,6 +25,7 @@ from collections import defaultdict, deque
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field, replace
 from datetime import date
+from decimal import Decimal
 from heapq import heappop, heappush
 from math import inf
 from typing import Final
@@ -351,13 +352,14 @@ def _are_parts_of_one_fill(earlier: Supply, later: Supply) -> bool:
 def _are_consecutive_partial_fills(earlier: Supply, later: Supply) -> bool:
     """Return whether both are parts of one fill and each states its own days. Such parts are used one after the other.
 
-    A prescription has one daily dose, so parts with equal days but different quantities state the days of the whole.
+    A prescription has one daily dose, so parts with equal days state the days of the whole if their quantities differ by a
+    day's amount or more. Less is rounding: at four tablets a day, both 28 and 30 last seven days.
     """
     if not _are_parts_of_one_fill(earlier, later):
         return False
-    has_same_quantity = read_fill_key(earlier.key).quantity == read_fill_key(later.key).quantity
-    are_equal_short_parts = has_same_quantity and later.days_supply <= PARTIAL_FILL_DAYS_MAX
-    return earlier.days_supply != later.days_supply or are_equal_short_parts
+    smaller, larger = sorted(Decimal(read_fill_key(part.key).quantity) for part in (earlier, later))
+    have_one_dose = (larger - smaller) * later.days_supply < smaller
+    return earlier.days_supply != later.days_supply or (have_one_dose and later.days_supply <= PARTIAL_FILL_DAYS_MAX)
 
 
 def _routine_early_days(supply: Supply) -> int:

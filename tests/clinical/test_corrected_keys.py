@@ -115,6 +115,13 @@ async def test_unequal_parts_that_state_the_same_short_supply_add_up(clinic, day
     assert assessed(await clinic.report(), MME)[1] == round(highest / 7 * 5 * 1.5, 1)
 
 
+@pytest.mark.parametrize(("second", "result"), [(26, "not_reached"), (31, "not_reached"), (32, "reached")])
+async def test_short_parts_that_differ_only_by_rounding_follow_each_other(clinic, second, result):
+    number = await clinic.fill(p.OXYCODONE_10, 28, 7, -8, partial_fill=1)
+    await clinic.fill(p.OXYCODONE_10, second, 7, -7, prescription_number=number, partial_fill=2)
+    assert assessed(await clinic.report(), MME)[0] == result
+
+
 async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     number = await clinic.fill(p.OXYCONTIN_20, 20, 30, -5, partial_fill=1)
     await clinic.fill(p.OXYCONTIN_20, 40, 30, -2, partial_fill=2, prescription_number=number)
