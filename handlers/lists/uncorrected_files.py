@@ -30,13 +30,18 @@ def _choose_error_query(request: ListRequested) -> str:
 def _error_parameters(request: ListRequested) -> Mapping[str, Value]:
     only = request.only or ""
     is_file_id = only.isdecimal() and len(only) <= _FILE_ID_DIGITS_MAX
-    return {"file": int(only) if is_file_id else 0, "number": normalize_identifier(request.search or "")}
+    return {
+        "file": int(only) if is_file_id else 0,
+        "number": normalize_identifier(request.search or ""),
+        "is_dismissed": int(request.state == "dismissed"),
+    }
 
 
 @newest_first(
     owners.administrator,
     page=50,
     is_searchable=True,
+    states=("dismissed",),
     query=_choose_error_query,
     values=_error_parameters,
 )

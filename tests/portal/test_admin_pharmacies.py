@@ -254,6 +254,21 @@ async def test_a_dismissed_record_is_awaited_unless_nothing_is_missing(portal, a
     assert portal.counted.number("SELECT count(*) FROM error_subjects") == (0 if is_nothing_missing else 1)
 
 
+@pytest.mark.parametrize("is_from_pharmacy", [False, True])
+async def test_the_caution_of_a_dismissed_record_can_be_removed_later(portal, admin, is_from_pharmacy):
+    own, other = await pharmacy(portal, submitters=("test",)), await pharmacy(portal, submitters=("test",))
+    await submit(portal, own, own.record("1", DSP09="none"))
+    await submit(portal, other, other.record("2", DSP09="none"))
+    browser = await (await portal.browser(admin)).open(f"/admin/pharmacies/{own.dea}/errors")
+    await browser.press("Dismiss errors", {"Reason": "No answer."})
+    await browser.open(f"/admin/pharmacies/{own.dea}" if is_from_pharmacy else "/admin/pharmacies")
+    await browser.follow("State that no fill is missing" if is_from_pharmacy else "Review dismissed errors")
+    assert other.name not in browser.text
+    await browser.press("Remove cautions", {"Errors with": ["1 rejected record"], "Reason": "It was a test."})
+    assert portal.counted.rows("SELECT prescription_number FROM error_subjects") == [("2",)]
+    assert "No dismissed errors" in (await browser.open("/admin/pharmacies/dismissed")).text
+
+
 async def test_uncorrected_records_are_closed_with_a_reason(portal, admin):
     own = await pharmacy(portal, submitters=("test",))
     await submit(portal, own, own.record("1", DSP09="none"), own.record("2", DSP09="none"))

@@ -46,7 +46,7 @@ EXEMPT = {
         "/account/changes", "/admin/cards", "/admin/cases/{account_id}/close", "/admin/changes/{account_id}",
         "/admin/patients/{no}", "/admin/pharmacies/files/{file}", "/admin/pharmacies/{number}/errors",
         "/admin/pharmacies/{number}/nothing-dispensed", "/admin/pharmacies/{number}/senders", "/admin/requests/{request}",
-        "/admin/terms",
+        "/admin/pharmacies/dismissed", "/admin/terms",
         "/admin/today/{section}", "/alerts/posted/{id}", "/cases/close", "/delegates/remove/{id}", "/reports/fill",
         "/reports/not-dispensed", "/reports/resubmitted", "/reports/zero/{number}", "/terms", "/terms/{version:path}",
     ],

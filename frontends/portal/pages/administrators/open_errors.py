@@ -3,7 +3,7 @@
 The field named "errors" has the open errors that are selected.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import date
 
 from starlette.exceptions import HTTPException
@@ -25,6 +25,13 @@ _CAUSES = {
     "R21.submitter": "The submitter was not authorized to report for this pharmacy.",
 }
 """The causes that the program office fixes itself, by validation check. The pharmacy's status report has the others."""
+_REASON = Text(
+    "reason",
+    "Reason",
+    hint="Note who you spoke with and what they said. Do not include patient names.",
+    rows=3,
+    errors={"missing": "Enter the reason for dismissing these errors."},
+)
 
 
 @page("/admin/pharmacies/files/{file}", "administer")
@@ -37,6 +44,27 @@ async def errors_of_file(context: RequestContext) -> Response:
 async def errors_of_pharmacy(context: RequestContext) -> Response:
     """Show the open errors of one number, by file. The number need not be registered."""
     return await _close_errors(context, search=context.path["number"])
+
+
+@page("/admin/pharmacies/dismissed", "administer")
+async def dismissed_errors(context: RequestContext) -> Response:
+    """End the cautions of errors that were dismissed, once it is known that no fill is missing."""
+    number = context.request.query_params.get("number", "")
+    files, has_more = await _load_files(context, state="dismissed", search=number or None)
+    back = f"/admin/pharmacies/{number}" if number.isalnum() else "/admin/pharmacies"
+    if not files:
+        return context.redirect(back, "No dismissed errors are causing a caution in patient reports.")
+    choice = _choose_files(files, "Errors with no missing fill", missing="Select the errors with no missing fill.")
+    form = Form(context, choice, _REASON, button="Remove cautions", is_dangerous=True)
+    if await form.send(DispenserErrorsClosed, errors=_name_errors(_list_chosen(form, files)), nothing_missing=True):
+        return context.redirect(back, "Patient reports no longer warn of these records.")
+    return context.render(
+        "dispensers/dismissed.html",
+        "State that no fill is missing",
+        form=form,
+        has_more=has_more,
+        back=("Pharmacies", "/admin/pharmacies"),
+    )
 
 
 @page("/admin/pharmacies/{number}/nothing-dispensed", "administer")
@@ -71,29 +99,11 @@ async def nothing_dispensed(context: RequestContext) -> Response:
 
 async def _close_errors(context: RequestContext, **filters: str) -> Response:
     """Show the open errors that match the filters, and close those that the administrator selects."""
-    try:
-        rows = await context.read_list("uncorrected_files", **filters)
-    except Invalid:
-        raise HTTPException(404) from None
-    # ``rows`` is one page of the list, and ``rows.next`` is the cursor of the following page.
-    files = {_make_key(item): item for item in rows.items if isinstance(item, UncorrectedFile)}
+    files, has_more = await _load_files(context, **filters)
     form = Form(
         context,
-        Choice(
-            "errors",
-            "Errors to dismiss",
-            options={key: _format_label(file) for key, file in files.items()},
-            hints={key: _format_hint(file) for key, file in files.items()},
-            is_multiple=True,
-            errors={"missing": "Select the errors to dismiss."},
-        ),
-        Text(
-            "reason",
-            "Reason",
-            hint="Note who you spoke with and what they said. Do not include patient names.",
-            rows=3,
-            errors={"missing": "Enter the reason for dismissing these errors."},
-        ),
+        _choose_files(files, "Errors to dismiss", missing="Select the errors to dismiss."),
+        _REASON,
         Checkbox(
             "nothing_missing",
             "No fill is missing from patient reports",
@@ -108,9 +118,8 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         return context.redirect(
             "/admin/today", "These errors have already been corrected or dismissed. No further action is needed."
         )
-    chosen = [files[key] for key in form.values.get("errors") or ()]
-    errors = [file.model_dump(include={"file", "number", "problem"}) for file in chosen]
-    if await form.send(DispenserErrorsClosed, errors=errors):
+    chosen = _list_chosen(form, files)
+    if await form.send(DispenserErrorsClosed, errors=_name_errors(chosen)):
         notice = f"The errors have been dismissed. {await _describe_remaining(context, chosen)}"
         return context.redirect("/admin/today", notice.strip())
     return context.render(
@@ -119,9 +128,37 @@ async def _close_errors(context: RequestContext, **filters: str) -> Response:
         form=form,
         pharmacy=await _load_single_pharmacy(context, list(files.values())),
         files=files.values(),
-        has_more=rows.next is not None,
+        has_more=has_more,
         back=("Pharmacies", "/admin/pharmacies"),
     )
+
+
+async def _load_files(context: RequestContext, **filters: str | None) -> tuple[dict[str, UncorrectedFile], bool]:
+    """Return the first page of the errors by the values of their checkboxes, and whether there are more."""
+    try:
+        rows = await context.read_list("uncorrected_files", **filters)
+    except Invalid:
+        raise HTTPException(404) from None
+    return {_make_key(item): item for item in rows.items if isinstance(item, UncorrectedFile)}, rows.next is not None
+
+
+def _choose_files(files: Mapping[str, UncorrectedFile], label: str, *, missing: str) -> Choice:
+    return Choice(
+        "errors",
+        label,
+        options={key: _format_label(file) for key, file in files.items()},
+        hints={key: _format_hint(file) for key, file in files.items()},
+        is_multiple=True,
+        errors={"missing": missing},
+    )
+
+
+def _list_chosen(form: Form, files: Mapping[str, UncorrectedFile]) -> list[UncorrectedFile]:
+    return [files[key] for key in form.values.get("errors") or ()]
+
+
+def _name_errors(files: Sequence[UncorrectedFile]) -> list[dict[str, object]]:
+    return [file.model_dump(include={"file", "number", "problem"}) for file in files]
 
 
 async def _describe_remaining(context: RequestContext, dismissed: Sequence[UncorrectedFile]) -> str:
