@@ -8,7 +8,7 @@ record and then the void, so the record stays void.
 
 from collections.abc import Mapping, Sequence
 from dataclasses import dataclass
-from operator import ne
+from difflib import SequenceMatcher
 from typing import Final, Literal, NamedTuple
 
 from store.contract import Value
@@ -18,6 +18,7 @@ from store.dispensing.order import MessageOrder, MessageStamp
 # A record reports a new dispensation, corrects an earlier one, or withdraws it.
 Status = Literal["new", "revise", "void"]
 _AFTER_ALL_ROWS: Final = 1 << 62  # Greater than every row number.
+_SPELLING_LIKENESS_MIN: Final = 0.75  # Three of four letters agree.
 
 
 @dataclass(frozen=True, slots=True)
@@ -53,9 +54,14 @@ class Version:
         return tuple("".join(filter(str.isalnum, value.casefold())) for value in values)
 
     def has_other_patient(self, other: Version) -> bool:
-        """Return whether two patients differ by more than one misspelled value. Twins differ in the first initial."""
-        (_, first_name, _), (_, other_first_name, _) = self.patient, other.patient
-        return sum(map(ne, self.patient, other.patient, strict=True)) > 1 or first_name[:1] != other_first_name[:1]
+        """Return whether two patients differ by more than misspellings. A child may have both of a parent's names."""
+        (*names, born_on), (*other_names, other_born_on) = self.patient, other.patient
+        return born_on != other_born_on or not all(map(_is_same_name, names, other_names, strict=True))
+
+
+def _is_same_name(one: str, other: str) -> bool:
+    """Twins' names may differ only in the initial."""
+    return one == other or (one[:1] == other[:1] and SequenceMatcher(a=one, b=other).ratio() >= _SPELLING_LIKENESS_MIN)
 
 
 class VersionResult(NamedTuple):
