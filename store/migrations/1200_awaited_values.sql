@@ -59,6 +59,10 @@ WHERE s.subject = '' AND d.state = 'voided' AND d.patient_born_on <> '' AND NOT 
     WHERE a.dispenser = d.dispenser AND a.prescription_number = d.prescription_number AND a.filled_on = d.filled_on AND a.state = 'active')
 GROUP BY e.no, e.seq, e.dispenser, e.prescription_number, e.filled_on, e.reported_on, d.patient_born_on;
 
+-- After R05, the date filled may be the wrong one, so it counts as unknown.
+UPDATE error_subjects SET filled_on = '' WHERE error_no IN (
+    SELECT no FROM open_errors WHERE corrected_at IS NULL AND problem = 'records' AND checks LIKE '%R05%');
+
 CREATE INDEX error_subjects_by_error ON error_subjects (error_no, filled_on, prescription_number);
 CREATE INDEX error_subjects_by_prescription ON error_subjects (ltrim(replace(prescription_number, ',', ''), '0'), dispenser);
 CREATE INDEX error_subjects_by_birth ON error_subjects (born_on);
