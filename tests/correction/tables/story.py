@@ -144,7 +144,9 @@ class Telling:
 
     async def _change(self, dispenser: Dispenser, **changes: Any) -> None:
         self._entries[dispenser] |= changes
-        await self.site.send(d.DispenserChanged(**_about(dispenser), **self._entries[dispenser]))
+        await self.site.send(
+            d.DispenserChanged(**_about(dispenser), **self._entries[dispenser], keeps_exemptions=True)
+        )  # Nothing is sold.
 
     async def declare_exemptions(self) -> None:
         for dispenser, exemption in ((CLINIC, "administered"), (facts.EXEMPT_PROGRAM, "treatment")):
