@@ -49,8 +49,7 @@ async def exempt(
 async def end_exemptions(world: World, *, pharmacy: str = "Elm", days_ago: int = 0) -> None:
     last_day = world.today - days_ago * DAY
     if await world.tell("dispenser.exemption_ended", dispenser=_number_of(world, pharmacy), ended_on=last_day):
-        kinds = {excuse.kind for excuse in world.diary.pharmacies[pharmacy].excuses} - {"closed", "wednesdays"}
-        _end_excuses(world, pharmacy, kinds, last_day)
+        _end_exemptions(world, pharmacy, last_day)
 
 
 async def close_pharmacy(world: World, *, pharmacy: str = "Elm") -> None:
@@ -72,7 +71,9 @@ async def change_pharmacy(world: World, *, pharmacy: str = "Elm", change: Change
     if not await world.tell("dispenser.changed", dispenser=known.entry["dea"], reopens=change == "reopened", **entry):
         return
     world.diary.pharmacies[pharmacy] = known._replace(entry=entry)
-    if change == "closed on Wednesdays":
+    if entry["dea"] != known.entry["dea"]:  # A buyer inherits no exemption.
+        _end_exemptions(world, pharmacy, world.today - DAY)
+    elif change == "closed on Wednesdays":
         _add_excuse(world, pharmacy, Excuse("wednesdays", date.min))
     elif change == "open every day":
         _end_excuses(world, pharmacy, {"wednesdays"}, world.today)
@@ -87,6 +88,11 @@ def _number_of(world: World, pharmacy: str) -> str:
 def _add_excuse(world: World, pharmacy: str, excuse: Excuse) -> None:
     known = world.diary.pharmacies[pharmacy]
     world.diary.pharmacies[pharmacy] = known._replace(excuses=(*known.excuses, excuse))
+
+
+def _end_exemptions(world: World, pharmacy: str, last_day: date) -> None:
+    kinds = {excuse.kind for excuse in world.diary.pharmacies[pharmacy].excuses} - {"closed", "wednesdays"}
+    _end_excuses(world, pharmacy, kinds, last_day)
 
 
 def _end_excuses(world: World, pharmacy: str, kinds: set[str], last_day: date) -> None:
