@@ -125,13 +125,14 @@ async def test_a_registration_shows_all_its_errors_at_once(portal):
 
 async def test_made_up_links_leave_nothing_waiting(portal):
     browser, link = await portal.browser(), {"Link from the email": "x" * 43}
-    new = {"New password": "Autumn-leaves-7!", "Confirm new password": "Autumn-leaves-7!"}
-    for page, button, answers in (
-        ("reset", "Set password", link | new), ("confirm-address", "Confirm email address", link),
-        ("enter", "Continue", link), ("verify", "Confirm email address", link),
-    ):  # fmt: skip
+    assert (await browser.open(f"/reset/{'0' * 24}")).status == 410
+    for page, button in (
+        ("confirm-address", "Confirm email address"),
+        ("enter", "Continue"),
+        ("verify", "Confirm email address"),
+    ):
         await browser.open(f"/{page}/{'0' * 24}")
-        assert (await browser.press(button, answers)).status in (410, 422), page
+        assert (await browser.press(button, link)).status in (410, 422), page
     assert "link was not recognized" in (await browser.press("Send me a new link")).errors[0]
     assert portal.counted.rows("SELECT count(*) FROM deferred") == [(0,)]
 

@@ -524,4 +524,4 @@ async def test_the_chart_and_the_search_warn_of_a_rejected_record(clinic, last_n
         await clinic.portal.catch_up()
         await doctor.open("/search")
         for page in (await doctor.press("Search", asking("Sam", last_name)), await clinic.launch(patient(last_name))):
-            assert ("is awaiting correction" in page.text) == is_expected
+            assert ("has not been accepted" in page.text) == is_expected
