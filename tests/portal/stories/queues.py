@@ -119,7 +119,7 @@ async def test_a_delegate_checks_thirty_patients_of_three_supervisors_after_one_
     searched_for = site.counted.rows("SELECT on_behalf_of FROM history_requests ORDER BY no")
     assert searched_for == [(doctor.id,) for doctor in doctors] * 10
     await press(page, "Schedule")
-    await expect(page.get_by_text("Report generated")).to_have_count(3)
+    await expect(page.get_by_text("Report has a caution")).to_have_count(3)  # This site does not know their drug.
     await expect(page.get_by_text("No matching patient")).to_have_count(27)
     assert site.counted.number("SELECT count(*) FROM refused_queries") == 0
 
