@@ -118,7 +118,7 @@ async def test_a_rejected_record_makes_the_history_incomplete(
         reply = await doctor.send(ASK, EXAMPLE.replace("Juniper", last_name).encode())
         Parameters.model_validate(reply.body)
         issues = reply.body["parameter"][-1]["resource"]["issue"]
-        warnings = [(one["severity"], one["code"]) for one in issues if "awaiting correction" in json.dumps(one)]
+        warnings = [(one["severity"], one["code"]) for one in issues if "has not been accepted" in json.dumps(one)]
         assert warnings == ([("warning", "incomplete")] if status == "refused" else [])
         assert "no-data" not in json.dumps(issues)
 

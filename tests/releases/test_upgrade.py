@@ -37,7 +37,7 @@ CHANGED_NOTICES = {
 async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_url, amqp_url, tmp_path):
     async with upgraded(name, empty_store_url, tmp_path) as site:
         await _assert_intact(site)
-        await _events_and_answers_leave(site, amqp_url)
+        await _events_and_answers_leave(site, amqp_url, allows_server_named_queue=name in STORES[:17])
         await _mails_leave(site)
         await _links_work(site)
         await _dead_letters_and_waiting_messages_take_effect(site)
@@ -72,8 +72,8 @@ async def _assert_intact(site):
     assert (await site.store.read(check_index)).problem_count == 0
 
 
-async def _events_and_answers_leave(site, amqp_url):
-    """Each arrives as it was stored. One answer goes to a queue that RabbitMQ named."""
+async def _events_and_answers_leave(site, amqp_url, *, allows_server_named_queue):
+    """Each arrives as it was stored. Before release 0.17.0, one answer could go to a queue that RabbitMQ named."""
     due = await site.rows("SELECT channel, facts FROM outbox WHERE channel <> 'mail' AND state = 'due'")
     assert {channel for channel, _ in due} == {"event", "answer"}
     for channel, body in due:
@@ -84,7 +84,8 @@ async def _events_and_answers_leave(site, amqp_url):
         await events.bind(await channel.declare_exchange(EVENTS, "topic"), "#")
         names = [f"{user}.answers" for user in ("portal", "gateway", "clerk")]
         queues = [events, *[await channel.declare_queue(name, exclusive=True) for name in names]]
-        await site.rows(f"UPDATE outbox SET destination = '{events.name}' WHERE destination = 'amq.gen-kept'")
+        destination = events.name if allows_server_named_queue else "portal.answers"
+        await site.rows(f"UPDATE outbox SET destination = '{destination}' WHERE destination = 'amq.gen-kept'")
         publisher = OutboxPublisher(site.store, amqp_url, site.clock, leased_by="test", lease_seconds=60)
         try:
             while await publisher.run_once():

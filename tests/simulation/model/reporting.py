@@ -240,7 +240,10 @@ class Reporting:
         if handed.zero is not None:
             self.used.add(place)
             self._cover(sent, handed)
-            self._report(sent, "submission.zero_report", handed.dispenser)
+            is_contradicted = self._has_fill(handed.dispenser, *handed.zero)
+            self._report(
+                sent, "submission.status_report" if is_contradicted else "submission.zero_report", handed.dispenser
+            )
             return "done"
         self._take(sent, handed)
         self._report(sent, "submission.status_report", handed.dispenser)
@@ -307,6 +310,13 @@ class Reporting:
     def _void(self, lines: Iterable[Line]) -> None:
         for line in lines:
             self.records[line.key] = ("voided", line)
+
+    def _has_fill(self, name: str, first: date, last: date) -> bool:
+        """Return whether a dispenser has an active record that it had to report for one of these days (check R36)."""
+        lines = (line for state, line in self.records.values() if state != "voided" and line.dispenser == name)
+        return any(
+            first <= line.filled_on <= last and not self.dispensers[name].is_exempt(line.filled_on) for line in lines
+        )
 
     def _cover(self, sent: SentMessage, handed: Submission) -> None:
         """Note the days of the accepted records and of a zero report (rules 41 and 42)."""
