@@ -35,12 +35,14 @@ CHANGED_NOTICES = {
 
 @pytest.mark.parametrize("name", STORES)
 async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_url, amqp_url, tmp_path):
+    # Release 0.17.0 itself refuses the old sealing, and a reply queue that RabbitMQ named.
+    allows_old_forms = name in STORES[:17]
     async with upgraded(name, empty_store_url, tmp_path) as site:
         await _assert_intact(site)
-        await _events_and_answers_leave(site, amqp_url, allows_server_named_queue=name in STORES[:17])
+        await _events_and_answers_leave(site, amqp_url, allows_old_forms)
         await _mails_leave(site)
         await _links_work(site)
-        await _dead_letters_and_waiting_messages_take_effect(site)
+        await _dead_letters_and_waiting_messages_take_effect(site, allows_old_forms)
         await site.project()
         assert await site.store.read(check_index) == IndexResult()
         await _patients_are_as_they_were(site)
@@ -72,8 +74,8 @@ async def _assert_intact(site):
     assert (await site.store.read(check_index)).problem_count == 0
 
 
-async def _events_and_answers_leave(site, amqp_url, *, allows_server_named_queue):
-    """Each arrives as it was stored. Before release 0.17.0, one answer could go to a queue that RabbitMQ named."""
+async def _events_and_answers_leave(site, amqp_url, allows_old_forms):
+    """Each arrives as it was stored. One answer may go to a queue that RabbitMQ named."""
     due = await site.rows("SELECT channel, facts FROM outbox WHERE channel <> 'mail' AND state = 'due'")
     assert {channel for channel, _ in due} == {"event", "answer"}
     for channel, body in due:
@@ -84,7 +86,7 @@ async def _events_and_answers_leave(site, amqp_url, *, allows_server_named_queue
         await events.bind(await channel.declare_exchange(EVENTS, "topic"), "#")
         names = [f"{user}.answers" for user in ("portal", "gateway", "clerk")]
         queues = [events, *[await channel.declare_queue(name, exclusive=True) for name in names]]
-        destination = events.name if allows_server_named_queue else "portal.answers"
+        destination = events.name if allows_old_forms else "portal.answers"
         await site.rows(f"UPDATE outbox SET destination = '{destination}' WHERE destination = 'amq.gen-kept'")
         publisher = OutboxPublisher(site.store, amqp_url, site.clock, leased_by="test", lease_seconds=60)
         try:
@@ -136,7 +138,7 @@ async def _links_work(site):
     assert await _can_log_in(site, "mover@example.net", story.PASSWORD)
 
 
-async def _dead_letters_and_waiting_messages_take_effect(site):
+async def _dead_letters_and_waiting_messages_take_effect(site, allows_old_forms):
     unfinished = "SELECT message_id, state FROM inbox WHERE message_id NOT LIKE 'm-%' AND message_id NOT LIKE 'new-%'"
     before = dict(await site.rows(unfinished))
     assert sorted(before.values()) == ["dead"] * 3 + ["waiting"] * 2
@@ -149,8 +151,9 @@ async def _dead_letters_and_waiting_messages_take_effect(site):
     approval = {"registration_id": "undecided", "decision": "approve"} | story.ADMIN
     assert (await site.send("approval.administrator_decided", approval))["status"] == "accepted"
     await site.run_waiting()
-    assert dict(await site.rows(unfinished)) == dict.fromkeys(before, "done")
-    assert await _can_log_in(site, "changer@example.org", story.NEW_PASSWORD)
+    refused = {} if allows_old_forms else {"dead-old-sealing": "refused"}
+    assert dict(await site.rows(unfinished)) == dict.fromkeys(before, "done") | refused
+    assert await _can_log_in(site, "changer@example.org", story.NEW_PASSWORD) is allows_old_forms
     assert await _can_log_in(site, "undecided@example.org", story.NEW_PASSWORD)
     assert not await _can_log_in(site, "undecided@example.org", story.PASSWORD)
 
