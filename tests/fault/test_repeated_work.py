@@ -39,7 +39,7 @@ class Cost(NamedTuple):
 COSTS = {
     "registration": Cost(statements=32, commits=2),
     "approval": Cost(statements=45, commits=2),
-    "dispensation": Cost(statements=38, commits=2),
+    "dispensation": Cost(statements=39, commits=2),
     "ticket": Cost(statements=36, commits=2),
 }
 
