@@ -1,12 +1,8 @@
 -- name: read
 SELECT next_offset, server, lost_no, lost_at FROM journal_comparison
 
--- name: server sqlite
-SELECT '' AS server
-
--- name: server postgres
--- The start time differs between a primary and its standby, and after a restart.
-SELECT CAST(extract(epoch FROM pg_postmaster_start_time()) AS text) AS server
+-- name: server
+SELECT {server} AS server
 
 -- name: advance
 -- Of two processes that began at the same offset, the first one advances it.

@@ -9,10 +9,8 @@ SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS 
 SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations, '' AS server FROM journal_head
 
 -- name: free_head postgres
--- A transaction that holds other locks must not wait for this one. The server is that of comparison.server, which
--- would cost every message another round trip.
-SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations,
-    CAST(extract(epoch FROM pg_postmaster_start_time()) AS text) AS server
+-- A transaction that holds other locks must not wait for this one.
+SELECT note_no, note_id, noted_at, format, (SELECT count(*) FROM migrations) AS migrations, {server} AS server
 FROM journal_head FOR UPDATE SKIP LOCKED
 
 -- name: move_head

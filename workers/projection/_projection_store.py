@@ -15,7 +15,6 @@ from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
 from handlers.program.roles import Roles
 from store.contract import Conflict, Store, Transaction
-from store.engines.server import require_server
 from store.reviews import projection_progress
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.spans import Position
@@ -104,9 +103,7 @@ class ProjectionStore:
         """
 
         async def write_if_current(tx: Transaction) -> None:
-            await require_server(tx, self._awaited.server)
-            if not await projection_progress.claim_write(tx, self._version):
-                raise Conflict("Another process is updating the treatments.")
+            await projection_progress.claim_write(tx, self._version, self._awaited.server)
             await write_results(tx)
 
         if not await self.acquire_lease():  # This renews it. A large backlog may take longer than one lease.

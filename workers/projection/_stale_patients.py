@@ -5,13 +5,13 @@ Then come those of an import, and last those whom the catch-up has listed, for e
 """
 
 import time
-from collections.abc import Sequence
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
 from handlers.reviews.catch_up import plan_listing_step
 from handlers.reviews.counting import build_current_fingerprint, recount_patients
-from handlers.reviews.projection import write
+from handlers.reviews.projection import CountResult, write
 from store.contract import Transaction
 from store.patients import merge_checks
 from store.reviews import catch_up, imported_history, projection_progress, treatments
@@ -64,32 +64,34 @@ class StalePatients:
 
     async def recompute_todays(self) -> int:
         """Recompute some patients whose own data has changed, and return how many."""
-        marks = await self.db.read(partial(catch_up.load_todays_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
-        await self._recompute(marks)
-        return len(marks)
+        return await self._recompute(partial(catch_up.load_todays_marks, limit=_PATIENTS_RECOMPUTED_AT_ONCE))
 
     async def recompute_imported(self) -> int:
         """Recompute some patients of an import, unless it may have more records for them. Return how many."""
-        marks = await self.db.read(_load_ready_imported_patients)
-        await self._recompute(marks)
-        return len(marks)
+        return await self._recompute(_load_ready_imported_patients)
 
     async def recompute_listed(self) -> bool:
         """Recompute some patients of the catch-up. Return False if none is left."""
         started_at = time.monotonic()
         limit = min(self._patients_per_step, _PATIENTS_CAUGHT_UP_AT_ONCE)
-        marks = await self.db.read(partial(treatments.load_recount_marks, limit=limit))
-        await self._recompute(marks)
-        patients_per_second = len(marks) / (time.monotonic() - started_at)
+        count = await self._recompute(partial(treatments.load_recount_marks, limit=limit))
+        patients_per_second = count / (time.monotonic() - started_at)
         self._patients_per_step = max(int(patients_per_second * _CATCH_UP_STEP_SECONDS), _PATIENTS_CAUGHT_UP_MIN)
-        return bool(marks)
+        return bool(count)
 
-    async def _recompute(self, marks: Sequence[RecountMark]) -> None:
-        if not marks:
-            return
-        results = await self.db.read(
-            lambda tx: recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today())
-        )
+    async def _recompute(self, load_marks: Callable[[Transaction], Awaitable[Sequence[RecountMark]]]) -> int:
+        async def recount(tx: Transaction) -> tuple[Sequence[RecountMark], CountResult] | None:
+            marks = await load_marks(tx)
+            return (
+                (marks, await recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today()))
+                if marks
+                else None
+            )
+
+        recounted = await self.db.read(recount)
+        if recounted is None:
+            return 0
+        marks, results = recounted
 
         async def write_results(tx: Transaction) -> None:
             await merge_checks.request_recheck(tx, results.alerts_since)  # This has every patient who was recounted.
@@ -97,6 +99,7 @@ class StalePatients:
             await write(tx, results, today=self.db.today())
 
         await self.db.write(write_results)
+        return len(marks)
 
     async def _delete_orphaned_missed_reviews(self) -> None:
         """Delete the missed reviews that no course of treatment lists any longer."""

@@ -26,9 +26,8 @@ from typing import NamedTuple
 from handlers.context import ProgramSettings
 from handlers.patients.rekeying import next_moves, write_moves
 from store.contract import Conflict, Store, Transaction
-from store.patients import rekeying
 from store.reviews import catch_up, imported_history, projection_progress, treatments
-from store.reviews.projection_progress import Horizon, Progress
+from store.reviews.projection_progress import Horizon, OtherWork, Progress
 from workers.projection._duplicate_search import DuplicateSearch
 from workers.projection._projected_messages import MessageProjector
 from workers.projection._projection_store import ProjectionStore
@@ -51,14 +50,9 @@ class _State(NamedTuple):
     horizon: Horizon
     """The newest message, and the transactions that may still commit an older one."""
     late_seqs: Sequence[int]
-    has_stale_patients: bool
-    """Whether a patient must be recomputed as part of today's work."""
-    rekeyed_seq: int | None
-    """After an upgrade: the last message whose records have their current patient keys. None if all records have."""
+    other: OtherWork
     batch_seqs: Sequence[int]
     """The first batches of an import that the cursor has not passed. A rebuild does not treat them specially."""
-    has_imported_patients: bool
-    """Whether an import has queued a patient."""
 
 
 @dataclass(slots=True)
@@ -96,8 +90,8 @@ class TreatmentsProjection:
         state = await self.store.read(_read_state)
         self._db.begin_step(state.progress, state.horizon)
         try:
-            if state.rekeyed_seq is not None:
-                return await self._update_patient_keys(after_seq=state.rekeyed_seq)
+            if state.other.rekeyed_seq is not None:
+                return await self._update_patient_keys(after_seq=state.other.rekeyed_seq)
             return await self._take_step(state)
         except Conflict:  # Another process does the work.
             return 0
@@ -111,8 +105,8 @@ class TreatmentsProjection:
         state = await self.store.read(_read_state)
         progress = state.progress
         has_unread_messages = progress.passed_seq < state.horizon.seq or bool(state.late_seqs)
-        is_migrating = progress.rebuild_to is not None or state.rekeyed_seq is not None
-        if has_unread_messages or is_migrating or state.has_stale_patients:
+        is_migrating = progress.rebuild_to is not None or state.other.rekeyed_seq is not None
+        if has_unread_messages or is_migrating or state.other.has_stale_patients:
             return False
         return not self._patients.has_policy_changed(progress) and not await self.store.read(_has_patients_to_catch_up)
 
@@ -136,7 +130,7 @@ class TreatmentsProjection:
     def _has_changes_to_project(self, state: _State) -> bool:
         has_new_messages = state.progress.passed_seq < self._db.safe_seq
         is_everybody_stale = self._is_everybody_stale(state.progress)
-        has_patients = state.has_stale_patients or (state.has_imported_patients and not state.batch_seqs)
+        has_patients = state.other.has_stale_patients or (state.other.has_imported_patients and not state.batch_seqs)
         return has_new_messages or is_everybody_stale or bool(state.late_seqs) or has_patients
 
     def _is_everybody_stale(self, progress: Progress) -> bool:
@@ -229,8 +223,6 @@ async def _read_state(tx: Transaction) -> _State:
         progress=progress,
         horizon=await projection_progress.horizon(tx),
         late_seqs=await projection_progress.load_settled_late(tx, limit=_LATE_MESSAGES_AT_ONCE),
-        has_stale_patients=bool(await catch_up.load_todays_marks(tx, limit=1)),
-        rekeyed_seq=await rekeying.load_progress(tx),
+        other=await projection_progress.find_other_work(tx),
         batch_seqs=() if is_rebuilding else batch_seqs,
-        has_imported_patients=bool(await imported_history.load_queued(tx, limit=1)),
     )
