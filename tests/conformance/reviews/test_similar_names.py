@@ -185,6 +185,15 @@ async def test_a_search_for_a_twin_does_not_end_the_excuse_of_the_patients_own_n
     assert await count_missed_reviews(office, "SAM") == 0
 
 
+@pytest.mark.parametrize(("sex", "missed"), [("U", 0), ("M", 1)])
+async def test_a_report_under_the_own_name_excuses_if_the_unseen_fills_have_no_sex(office, sex, missed):
+    await add_history(office, ELIZABETH, zip="06810", address="9 OTHER RD")
+    await add_history(office, ELIZABETH, gender=sex)
+    assert (await office.ask("SAM", *ELIZABETH, gender="F", zip="06810")).outcome == "complete"
+    await prescribe(office, ELIZABETH, gender=sex)
+    assert await count_missed_reviews(office, "SAM") == missed
+
+
 async def test_a_spelling_that_other_patients_have_may_be_a_twin_s_name(office):
     for last_name in ("Ashgrove", "Quillon", "Vantreese"):
         await office.fills("Daniela", last_name, "1971-02-03")
