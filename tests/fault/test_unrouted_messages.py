@@ -15,7 +15,7 @@ from aio_pika import IncomingMessage, Message
 from messages.codec import encode
 from messages.envelope import ASAP, JSON, Envelope
 from store.operations import paused
-from store.recovery import unrouted
+from store.recovery import journal, unrouted
 from tests.helpers.failover import ADMINISTRATOR, Worker, open_accounts
 from tests.helpers.forked import run_pmp
 from tests.helpers.people import DELEGATE, open_account
@@ -199,6 +199,21 @@ async def test_a_message_still_follows_earlier_ones_that_seem_later(sender):
     assert list(await sender.recover("--since", "2099-01-01")) == ["unnoted_messages", "decided_again"]
     assert await read_active_fills(sender) == set()
     assert await sender.worker.column("SELECT state FROM accounts") == ["active", "active"]
+
+
+async def test_a_skipped_request_for_data_does_not_make_the_next_recovery_incomplete(sender):
+    """No recovery enters such a request in the inbox, so it is missing for as long as the journal has it."""
+    await sender.send("dispenser.registered", **PHARMACY)
+    await sender.strand("history.requested")
+    sender.wait(30)
+    assert list(await sender.recover()) == ["unnoted_messages", "not_searched"]
+    await sender.worker.store.write(lambda tx: journal.acknowledge_findings(tx, factory.now()))
+
+    assert await sender.recover() == {}
+
+    sender.wait(600)  # The clock of `pmp recover` is not set back.
+    await sender.strand("history.requested")
+    assert list(await sender.recover()) == ["unnoted_messages", "not_searched"]
 
 
 async def test_the_decisions_of_an_interrupted_recovery_are_listed(sender):
