@@ -12,7 +12,8 @@ import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Sequence
+import zlib
+from collections.abc import Sequence
 from contextlib import AsyncExitStack, ExitStack, suppress
 from datetime import date, timedelta
 from functools import partial
@@ -31,11 +32,13 @@ from bench.stage import Stage
 from handlers.context import ProgramSettings
 from handlers.patients.keys import Person, patient_key
 from handlers.program.policy import Policy
+from handlers.reviews.similar_names import build_searched_names
 from handlers.secrets import Vault
 from messages.envelope import Envelope
 from store.contract import Transaction
 from store.engines.postgres import PostgresTransaction
 from store.messaging import inbox
+from store.patients import similar_names
 from store.recovery import changes
 from store.reviews import reviews
 from tests.helpers.databases import change, rows
@@ -60,6 +63,7 @@ def _make_workload() -> tuple[list[_File], list[_File]]:
     yesterday = now().date() - timedelta(days=1)
     old_system = OldSystem(fills=100 * sum(sizes), ndcs=state.NDCS, last_on=yesterday, prescribers=DOCTORS)
     earlier, today = old_system.sample_day(sum(sizes))
+    earlier = [_vary_earlier_visit(visit, moved_on=yesterday - timedelta(days=180)) for visit in earlier]
     today.sort(key=lambda visit: visit.number * 2_654_435_761 % 2**32)
 
     def write(number: int, visits: Sequence[Visit]) -> _File:
@@ -70,9 +74,20 @@ def _make_workload() -> tuple[list[_File], list[_File]]:
     return past, [write(number, [today.pop() for _ in range(size)]) for number, size in enumerate(sizes, len(past))]
 
 
-async def _add_reviews(tx: Transaction, number: int, reviewed: Iterable[_Review]) -> None:
+def _vary_earlier_visit(visit: Visit, moved_on: date) -> Visit:
+    """Let a tenth of the patients move within their town, and another tenth take every third fill to a second pharmacy."""
+    tenth = zlib.crc32(visit.patient.street.encode()) % 10
+    if tenth == 0 and visit.filled_on < moved_on:
+        return visit._replace(patient=visit.patient._replace(street=f"{visit.pharmacy + 1} FORMER RD"))
+    if tenth == 1 and visit.number % 3 == 0:
+        return visit._replace(pharmacy=visit.pharmacy + 1)
+    return visit
+
+
+async def _add_reviews(tx: Transaction, number: int, reviewed: Sequence[_Review]) -> None:
     envelope = Envelope(f"reviews-{number}", "review.recorded", "bench", b"")
     seq = (await inbox.claim_all(tx, [envelope], now()))[envelope.key]
+    await similar_names.add_imported_names(tx, build_searched_names(person for person, _, _ in reviewed), seq=seq)
     for person, prescriber, day in reviewed:
         await reviews.insert(
             tx, patient_key(person), part="", reviewer_id=f"D{prescriber}", prescriber_id=f"D{prescriber}",
