@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from bench import state
+from bench.configuration import AUDIT_KEYS
 from bench.load import FILE_KIND, dea_number, fill
 from bench.stage import Stage
 from handlers.context import ProgramSettings
@@ -95,8 +96,13 @@ class SearchedSite:
 
     async def project(self, *, finds_duplicates: bool = False) -> None:
         """Run the projection in this process until everything is counted, and optionally compared for duplicates."""
+        audit_keys = load_settings(audit_keys=AUDIT_KEYS).keys_of_audit()
         projection = TreatmentsProjection(
-            self.store, ProgramSettings(self.policy, Vault({}), ()), now, "bench", lease_seconds=1
+            self.store,
+            ProgramSettings(self.policy, Vault({}), (), audit_keys=audit_keys),
+            now,
+            "bench",
+            lease_seconds=1,
         )
         while not await projection.is_done():
             if not await projection.run_once():
