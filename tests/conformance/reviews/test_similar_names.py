@@ -2,10 +2,12 @@
 
 from dataclasses import replace
 from datetime import date, timedelta
+from unittest.mock import Mock
 
 import pytest
 
 from handlers.program.policy import Policy
+from handlers.reviews.excuses import load_excusing_days
 from messages.patient import IdentifyingFacts, NamedPatient, PatientMergeDeclined
 from messages.review import ReviewRecorded
 from tests.helpers.databases import rows
@@ -249,3 +251,23 @@ async def test_an_excuse_moves_no_due_date_and_survives_a_rebuild(office):
     await office.read_all()
     assert await rows(office.store, "SELECT reviewed_on, due_on, missed FROM treatments") == expected
     assert await office.count("patient_aliases") == 0
+
+
+async def test_many_searches_need_no_more_statements_than_one(office):
+    async def count_statements():
+        async def load(tx):
+            watched = Mock(wraps=tx)
+            assert await load_excusing_days(watched, patient_ids)
+            return len(watched.method_calls)
+
+        return await office.store.read(load)
+
+    await add_history(office, ELIZABETH)
+    await office.ask("SAM", *ELIZABETH)
+    await prescribe(office, BETH)
+    await office.read_all()
+    patient_ids = {key for (key,) in await rows(office.store, "SELECT patient_key FROM patient_records")}
+    for_one = await count_statements()
+    for _ in range(3):
+        await office.ask("SAM", *ELIZABETH)
+    assert await count_statements() == for_one
