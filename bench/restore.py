@@ -22,7 +22,7 @@ from tests.helpers.databases import rows
 from tests.helpers.past_searches import add_past_searches
 from tests.helpers.postgres import own_database, postgres_server
 
-_CONNECTICUT_GB = 340
+_CONNECTICUT_GB = 320
 """The database after six years, as in docs/operations/sizing.md."""
 _REPORT = random.Random(0).randbytes(4000).hex()
 """With this stored report, a search takes about as much disk as that page assumes."""
