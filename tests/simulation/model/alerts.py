@@ -42,6 +42,8 @@ class Risk:
     rose_on: date
     baseline: Fraction
     """The dose from which it rose."""
+    raised_by: str
+    """The patient in the prescriber's first fill to count. The alert stays with that patient through merges and undos."""
 
     def covers(self, other: Risk) -> bool:
         """Return whether the other risk continues this one, and has not risen by half."""
@@ -63,9 +65,9 @@ class Alerts:
     _seen: dict[str, list[Line]] = field(default_factory=dict)
 
     def notice(self, at: datetime, lines: Iterable[Line]) -> None:
-        """Update the crossings. One that disappears and comes back is new. One that moves with a merge is not."""
+        """Update the crossings. One that disappears and comes back is new. One that a merge or undo moves is not."""
         for crossing in [*self.noticed_on]:
-            if (into := self.patients.of(crossing[0])) != crossing[0]:
+            if (into := self.patients.of(self._risks[crossing].raised_by)) != crossing[0]:
                 self.noticed_on.setdefault((into, *crossing[1:]), self.noticed_on.pop(crossing))
                 self._risks.setdefault((into, *crossing[1:]), self._risks.pop(crossing))
                 self._seen[into] = []
@@ -106,7 +108,9 @@ class Alerts:
                 continue
             is_announced = (number, noticed_on) in self._emailed or today - noticed_on < TOLD_LATE
             if is_announced or (earlier == crossing and risk.continued_on <= earlier_risk.continued_on):
-                return noticed_on, replace(risk, dose=min(risk.dose, earlier_risk.dose))
+                return noticed_on, replace(
+                    risk, dose=min(risk.dose, earlier_risk.dose), raised_by=earlier_risk.raised_by
+                )
         return today, risk
 
     def digests(self, at: datetime) -> None:
@@ -148,10 +152,11 @@ def _find_risks(lines: Sequence[Line], rule: str) -> dict[tuple[date, str], Risk
                 notified_dose = baseline = dose
             yesterday = episode.get(day - DAY, ())
             has_joined = is_rise or (counted != yesterday and not set(counted).issubset(yesterday))
-            for number in {line.prescriber for line in counted}:
+            for line in counted:
+                number = line.prescriber
                 if number not in notified:
                     notified[number] = risks[day, number] = Risk(
-                        min(episode), max(episode), notified_dose, day, rose_on, rose_from
+                        min(episode), max(episode), notified_dose, day, rose_on, rose_from, line.patient
                     )
                 if has_joined:
                     notified[number].continued_on = day
