@@ -22,7 +22,9 @@ async def select_at_risk(
     tx: Transaction, records: Iterable[tuple[str, PatientRecord]], since: Mapping[str, str], policy: Policy
 ) -> set[str]:
     """Return the patients who may reach a threshold from their day in ``since`` on. This reads no record's text."""
-    recent = [(patient, one) for patient, one in records if may_count(one, since[patient], policy.alert_window_days)]
+    recent = [
+        (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
+    ]
     drugs = await load_by_ndc(tx, {ndc for _, record in recent for ndc in record.products}) or {}
     opioids = {ndc for ndc, drug in drugs.items() if complete_drug(drug).drug_class == "opioid"}
     at_risk = set()

@@ -82,11 +82,9 @@ class StalePatients:
     async def _recompute(self, load_marks: Callable[[Transaction], Awaitable[Sequence[RecountMark]]]) -> int:
         async def recount(tx: Transaction) -> tuple[Sequence[RecountMark], CountResult] | None:
             marks = await load_marks(tx)
-            return (
-                (marks, await recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today()))
-                if marks
-                else None
-            )
+            if not marks:
+                return None
+            return marks, await recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today())
 
         recounted = await self.db.read(recount)
         if recounted is None:
