@@ -4,46 +4,101 @@ Both checks must know every type of alert. They may keep a patient who reaches n
 """
 
 from collections import defaultdict
-from collections.abc import Iterable, Mapping, Sequence
+from collections.abc import Collection, Mapping, Sequence
 from typing import assert_never
 
 from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
+from handlers.reviews.questionable_fills import find_worst_case_supplies
+from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX
 from handlers.reviews.supply import Supply, daily_mme
-from handlers.reviews.supply_records import may_count
+from handlers.reviews.supply_records import SOLD_DAYS_MAX, load_alert_supplies, may_count
+from handlers.reviews.treatments import add_days
 from store.contract import Transaction
 from store.dispensing import number_holders
 from store.dispensing.drugs import load_by_ndc
 from store.reviews.treatments import PatientRecord
 
+type _Records = Collection[tuple[str, PatientRecord]]
+"""Records, each with its patient."""
+
 
 async def select_at_risk(
-    tx: Transaction, records: Iterable[tuple[str, PatientRecord]], since: Mapping[str, str], policy: Policy
+    tx: Transaction, records: _Records, since: Mapping[str, str], policy: Policy, *, reads_doses: bool = False
 ) -> set[str]:
-    """Return the patients who may reach a threshold from their day in ``since`` on. This reads no record's text."""
+    """Return the patients who may reach a threshold from their day in ``since`` on.
+
+    Only a record's text shows its dose. Without ``reads_doses``, no text is read, and any opioid may reach that threshold.
+    """
     recent = [
         (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
     ]
-    drugs = await load_by_ndc(tx, {ndc for _, record in recent for ndc in record.products}) or {}
-    opioids = {ndc for ndc, drug in drugs.items() if complete_drug(drug).drug_class == "opioid"}
+    by_class = await _group_by_drug_class(tx, recent)
+    # The parts of a fill follow each other however early they come, so they can defer later fills for longer.
+    with_parts = {patient for patient, record in records if record.partial_fill}
+    opioids = [
+        (patient, record)
+        for patient, record in by_class["opioid"]
+        if patient in with_parts or _find_last_day_of_use(record) >= since[patient]
+    ]
+    with_opioid = {patient for patient, _ in opioids}
     at_risk = set()
     for rule in list_enabled_rules(policy):
         match rule:
-            case "opioid_with_benzodiazepine" | "daily_mme":
-                at_risk |= {patient for patient, record in recent if not opioids.isdisjoint(record.products)}
             case "prescribers_and_dispensers":
-                owners = await number_holders.find_owners(tx, [record.key for _, record in recent])
-                pharmacies = defaultdict(list)
-                for patient, record in recent:
-                    pharmacies[patient].append(owners[record.key])
-                for patient, own in pharmacies.items():
-                    # Each fill may be another prescriber's, because residents share their hospital's DEA number.
-                    if len(own) >= policy.alert_prescribers and len(set(own)) >= policy.alert_dispensers:
-                        at_risk.add(patient)
+                at_risk |= await _select_many_providers(tx, recent, policy)
+            case "opioid_with_benzodiazepine":
+                at_risk |= with_opioid.intersection(patient for patient, _ in by_class["benzodiazepine"])
+            case "daily_mme":
+                undecided = [(patient, record) for patient, record in opioids if patient not in at_risk]
+                at_risk |= await _select_high_doses(tx, undecided, policy) if reads_doses else with_opioid
             case _:
                 assert_never(rule)
     return at_risk
+
+
+async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[str, _Records]:
+    drugs = await load_by_ndc(tx, {ndc for _, record in records for ndc in record.products}) or {}
+    by_class = defaultdict(list)
+    for patient, record in records:
+        for drug_class in {complete_drug(drugs[ndc]).drug_class for ndc in record.products if ndc in drugs}:
+            by_class[drug_class].append((patient, record))
+    return by_class
+
+
+def _find_last_day_of_use(opioid: PatientRecord) -> str:
+    """Return a day after which a fill cannot count, even if it was picked up late and then deferred."""
+    received_on = add_days(opioid.filled_on, SOLD_DAYS_MAX) if opioid.sold_on is None else opioid.sold_on
+    return add_days(received_on or opioid.filled_on, opioid.days_supply + OPIOID_DAYS_SAVED_MAX)
+
+
+async def _select_many_providers(tx: Transaction, records: _Records, policy: Policy) -> set[str]:
+    owners = await number_holders.find_owners(tx, [record.key for _, record in records])
+    pharmacies = defaultdict(list)
+    for patient, record in records:
+        pharmacies[patient].append(owners[record.key])
+    # Each fill may be another prescriber's, because residents share their hospital's DEA number.
+    return {
+        patient
+        for patient, own in pharmacies.items()
+        if len(own) >= policy.alert_prescribers and len(set(own)) >= policy.alert_dispensers
+    }
+
+
+async def _select_high_doses(tx: Transaction, opioids: _Records, policy: Policy) -> set[str]:
+    """Return the patients whose fills reach the threshold if all are used at once, and each at its worst."""
+    supplies = await load_alert_supplies(tx, [record for _, record in opioids], policy.zone)
+    by_patient = defaultdict(list)
+    for patient, record in opioids:
+        if supply := supplies.get(record.key):
+            by_patient[patient].append(supply)
+    return {patient for patient, own in by_patient.items() if can_reach("daily_mme", _assume_worst(own), policy)}
+
+
+def _assume_worst(supplies: Collection[Supply]) -> list[Supply]:
+    worst_cases = find_worst_case_supplies(supplies)
+    return [worst_cases.get(supply.key, supply) for supply in supplies]
 
 
 def can_reach(rule: Rule, dispensed: Sequence[Supply], policy: Policy) -> bool:

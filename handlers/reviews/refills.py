@@ -30,6 +30,7 @@ from heapq import heappop, heappush
 from math import inf
 from typing import Final
 
+from handlers.drugs.plausibility import STRICT_DAYS_MAX
 from handlers.reviews.repeats import PARTIAL_FILL_DAYS_MAX, assign_uncovered_days, flag_repeats
 from handlers.reviews.supply import Supply
 from handlers.reviews.treatments import DAY
@@ -37,6 +38,8 @@ from store.fill_rows import normalize_prescription_number, read_fill_key
 
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
+OPIOID_DAYS_SAVED_MAX: Final = STRICT_DAYS_MAX // WAITING_SHARE
+"""Early refills save up a quarter of a supply at most, so an opioid ends no later than this after its own days."""
 _ROUTINE_DIVISOR: Final = 10
 """A refill in the last tenth of the days dispensed, such as on day 28 of 30, is ordinary however often it happens."""
 _MONTH_DAYS_MIN: Final = 28

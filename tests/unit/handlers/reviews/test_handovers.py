@@ -277,6 +277,7 @@ def test_of_exempt_records_only_a_clinics_count_and_its_treatment_only_for_the_o
         "revision": 1,
         "began_as_new": None,
         "received_on": day,
+        "said_at": "",
     }
     supplies = [supply for supply in (build_alert_supply(record, row, known, UTC), fill(1, "alp")) if supply]
     assert {alert.rule for alert in find_emailed_alerts(supplies, POLICY)} == rules
