@@ -11,7 +11,7 @@ from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
 from handlers.reviews.questionable_fills import find_worst_case_supplies
-from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX
+from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX, may_save_more_days
 from handlers.reviews.supply import Supply, daily_mme
 from handlers.reviews.supply_records import SOLD_DAYS_MAX, load_alert_supplies, may_count
 from handlers.reviews.treatments import add_days
@@ -35,12 +35,11 @@ async def select_at_risk(
         (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
     ]
     by_class = await _group_by_drug_class(tx, recent)
-    # The parts of a fill follow each other however early they come, so they can defer later fills for longer.
-    with_parts = {patient for patient, record in records if record.partial_fill}
+    savers = {patient for patient, record in records if may_save_more_days(record.days_supply, record.partial_fill)}
     opioids = [
         (patient, record)
         for patient, record in by_class["opioid"]
-        if patient in with_parts or _find_last_day_of_use(record) >= since[patient]
+        if patient in savers or _find_last_day_of_use(record) >= since[patient]
     ]
     with_opioid = {patient for patient, _ in opioids}
     at_risk = set()

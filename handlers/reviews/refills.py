@@ -39,7 +39,7 @@ from store.fill_rows import normalize_prescription_number, read_fill_key
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
 OPIOID_DAYS_SAVED_MAX: Final = STRICT_DAYS_MAX // WAITING_SHARE
-"""Early refills save up a quarter of a supply at most, so an opioid ends no later than this after its own days."""
+"""An opioid ends at most this long after its own days, unless the patient has a fill that ``may_save_more_days``."""
 _ROUTINE_DIVISOR: Final = 10
 """A refill in the last tenth of the days dispensed, such as on day 28 of 30, is ordinary however often it happens."""
 _MONTH_DAYS_MIN: Final = 28
@@ -76,6 +76,11 @@ def adjust_for_refills(supplies: Iterable[Supply], *, counts_repeats: bool = Fal
     if not repeats:
         return placed
     return sorted([*placed, *assign_uncovered_days(repeats, placed)], key=_received_order)
+
+
+def may_save_more_days(days_supply: int, partial_fill: int) -> bool:
+    """Return whether a fill may be deferred without losing the days that it is early. A very short one has too few to lose."""
+    return partial_fill > 0 or days_supply <= STRICT_DAYS_MAX // _ROUTINE_DIVISOR
 
 
 def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:

@@ -6,8 +6,11 @@ from typing import get_args
 import pytest
 
 from bench.load import dea_number
+from handlers.program.policy import Policy
 from handlers.reviews import projection, threshold_crossings
+from handlers.reviews.at_risk import select_at_risk
 from handlers.reviews.clinical_alerts import Rule
+from store.reviews.treatments import load_patient_records
 from tests.conformance.reviews.duties import COLLEAGUE, DAY, DEA, START, Story, on
 from tests.helpers.databases import change, rows, sqlite_store
 from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, bring, record
@@ -42,8 +45,9 @@ def make_history(seed):
         patient, products = chance.choice(PATIENTS)
         body = record(
             str(number), filled_on=on(day - chance.choice((0, 0, 0, 20, 160))), patient=patient,
-            product_id=chance.choice(products), quantity=chance.choice(("30", "120")), days_supply=chance.choice((7, 30, 90)),
-            dispenser={"dea": dea_number(chance.randrange(3))}, prescriber=chance.choice(PRESCRIBERS),
+            product_id=chance.choice(products), quantity=chance.choice(("30", "120")),
+            days_supply=chance.choice((7, 30, 30, 30, 90)), dispenser={"dea": dea_number(chance.randrange(3))},
+            prescriber=chance.choice(PRESCRIBERS),
         )  # fmt: skip
         if chance.random() < 0.15:
             history.append((day, body | {"status": "revise", "quantity": "45"}))
@@ -74,7 +78,7 @@ async def live(path, rule, seed):
 async def test_a_random_history_is_the_same_without_the_shortcut(tmp_path, monkeypatch, rule, seed):
     with_shortcut = await live(tmp_path / "short.db", rule, seed)
 
-    async def select_everybody(_tx, _records, since, _policy):
+    async def select_everybody(_tx, _records, since, _policy, **_options):
         return set(since)
 
     for module in (projection, threshold_crossings):
@@ -83,11 +87,60 @@ async def test_a_random_history_is_the_same_without_the_shortcut(tmp_path, monke
     assert any(alerts for _, alerts in with_shortcut)
 
 
-@pytest.mark.parametrize(("product", "is_recounted"), [(BENZODIAZEPINE, False), (OPIOID, True)])
-async def test_only_a_patient_at_risk_is_recounted(store, product, is_recounted):
+LOW, HIGH = {"quantity": "179"}, {"quantity": "180"}
+"""A month of 180 tablets has 90 MME a day."""
+
+
+def compound_of(quantity):
+    ingredient = {"number": 1, "product_id": OPIOID, "quantity": quantity, "dosage_units": "01"}
+    return {"product_qualifier": "06", "product_id": "99999000001", "quantity": "1", "ingredients": [ingredient]}
+
+
+@pytest.mark.parametrize(
+    ("fills", "day", "is_at_risk"),
+    [
+        ([LOW], 0, False),
+        ([HIGH], 0, True),
+        ([LOW, {"quantity": "1"}], 0, True),
+        ([LOW, {"product_id": UNKNOWN}], 0, False),
+        ([LOW, {"product_id": BENZODIAZEPINE}], 0, True),
+        ([HIGH], 55, True),
+        ([HIGH], 56, False),
+        ([HIGH | {"sold_on": on(1).isoformat()}], 56, True),
+        ([HIGH | {"partial_fill": 1}], 56, True),
+        ([HIGH, {"quantity": "1", "days_supply": 10}], 56, True),
+        ([HIGH, {"quantity": "1", "days_supply": 11}], 56, False),
+        ([LOW | {"dosage_units": "02"}], 0, False),
+        ([HIGH | {"dosage_units": "02"}], 0, True),
+        ([LOW | {"days_supply": 300}], 0, False),
+        ([HIGH | {"days_supply": 300}], 0, True),
+        ([compound_of(179)], 0, False),
+        ([compound_of(180)], 0, True),
+    ],
+)
+async def test_an_opioid_is_a_risk_while_it_may_be_used_in_a_high_dose_or_with_a_benzodiazepine(
+    store, fills, day, is_at_risk
+):
+    story = await Story.begin(store)
+    story.now = START + DAY
+    for number, fields in enumerate(fills):
+        await bring(store, record(str(number), filled_on=on(0), **fields), now=story.now)
+    await story.settle()
+    policy = Policy(alert_daily_mme=90, alert_opioid_with_benzodiazepine=True)
+    ((key,),) = await rows(store, "SELECT DISTINCT patient_key FROM patient_records")
+    records = [(key, one) for one in await store.read(lambda tx: load_patient_records(tx, {key: 0}))]
+    since = {key: on(day).isoformat()}
+    selected = await store.read(lambda tx: select_at_risk(tx, records, since, policy, reads_doses=True))
+    assert (len(records), bool(selected)) == (len(fills), is_at_risk)
+
+
+@pytest.mark.parametrize(
+    ("fields", "is_recounted"), [({"product_id": BENZODIAZEPINE}, False), (LOW, False), (HIGH, True)]
+)
+async def test_only_a_patient_at_risk_is_recounted(store, fields, is_recounted):
     story = await Story.begin(store)
     story.programme = example_programme(alert_daily_mme=90, alert_prescribers=5, alert_dispensers=5)
-    await bring(store, record("first", filled_on=on(0), product_id=product), now=story.now)
+    await bring(store, record("first", filled_on=on(0), **fields), now=story.now)
     await story.settle()
     before = await rows(store, "SELECT records FROM treatments")
     await change(store, "UPDATE treatments SET records = 5")  # Only a recount repairs this.

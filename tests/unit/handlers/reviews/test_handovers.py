@@ -11,7 +11,7 @@ from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.assessment import Span, assess
 from handlers.reviews.clinical_alerts import sum_daily_mme
-from handlers.reviews.refills import adjust_for_refills
+from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX, adjust_for_refills, may_save_more_days
 from handlers.reviews.supply import daily_mme
 from handlers.reviews.supply_records import build_alert_supply
 from store.dispensing.drugs import Composition, DrugLookup
@@ -287,3 +287,38 @@ def test_a_diabetes_supply_counts_for_no_prescriber():
     strips = fill(0, by="B", at="D2", **known_as("strips", schedule="", drug_class="device"))
     assert strips.is_device
     assert result(MANY, [fill(0), strips]) == ("not_reached", 1)
+
+
+def count_days_saved(supplies):
+    return max(
+        (supply.ends_on - supply.received_on).days - supply.days_supply for supply in adjust_for_refills(supplies)
+    )
+
+
+def test_early_refills_defer_an_opioid_only_up_to_the_limit_on_which_the_projection_relies():
+    chance, saved = random.Random(1), set()
+    lengths = [days for days in (*range(1, 15), 28, 30, 30, 90, 100, 100, 300) if not may_save_more_days(days, 0)]
+    for _ in range(300):
+        day, supplies = 0, []
+        for number in range(15):
+            days = chance.choice(lengths)
+            fields = {
+                "days": days,
+                "quantity": days * chance.choice((1, 2, 2)),
+                "by": chance.choice(("P1", "P1", "P2")),
+            }
+            supplies.append(fill(day, number=str(number), **fields, **chance.choice((OXY_10, OXY_10, OXY_5))))
+            day += days - chance.choice((-2, 0, 1, 3, days // 10, days // 4, days // 2))
+        saved.add(count_days_saved(supplies))
+    assert OPIOID_DAYS_SAVED_MAX - 2 < max(saved) <= OPIOID_DAYS_SAVED_MAX
+
+
+@pytest.mark.parametrize(
+    "fills",
+    [((0, 90, 1), (1, 60, 2)), ((0, 100, 0), (75, 100, 0), (165, 3, 0), (168, 100, 0), (258, 3, 0))],
+    ids=["parts", "short fills"],
+)
+def test_some_fills_are_deferred_beyond_that_limit(fills):
+    supplies = [fill(day, days=days, quantity=days, part=part, number="7" if part else "") for day, days, part in fills]
+    assert count_days_saved(supplies) > OPIOID_DAYS_SAVED_MAX
+    assert any(may_save_more_days(days, part) for _, days, part in fills)
