@@ -10,10 +10,10 @@ from typing import assert_never
 from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
 from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
-from handlers.reviews.questionable_fills import find_worst_case_supplies
+from handlers.reviews.questionable_fills import assume_highest_dose
 from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX, may_save_more_days
 from handlers.reviews.supply import Supply, daily_mme
-from handlers.reviews.supply_records import SOLD_DAYS_MAX, load_alert_supplies, may_count
+from handlers.reviews.supply_records import load_alert_supplies, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Transaction
 from store.dispensing import number_holders
@@ -35,13 +35,7 @@ async def select_at_risk(
         (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
     ]
     by_class = await _group_by_drug_class(tx, recent)
-    savers = {patient for patient, record in records if may_save_more_days(record.days_supply, record.partial_fill)}
-    opioids = [
-        (patient, record)
-        for patient, record in by_class["opioid"]
-        if patient in savers or _find_last_day_of_use(record) >= since[patient]
-    ]
-    with_opioid = {patient for patient, _ in opioids}
+    with_opioid = {patient for patient, _ in by_class["opioid"]}
     at_risk = set()
     for rule in list_enabled_rules(policy):
         match rule:
@@ -49,9 +43,11 @@ async def select_at_risk(
                 at_risk |= await _select_many_providers(tx, recent, policy)
             case "opioid_with_benzodiazepine":
                 at_risk |= with_opioid.intersection(patient for patient, _ in by_class["benzodiazepine"])
+            case "daily_mme" if reads_doses:
+                opioids = [(patient, record) for patient, record in by_class["opioid"] if patient not in at_risk]
+                at_risk |= await _select_high_doses(tx, _drop_used_up(opioids, records, since), policy)
             case "daily_mme":
-                undecided = [(patient, record) for patient, record in opioids if patient not in at_risk]
-                at_risk |= await _select_high_doses(tx, undecided, policy) if reads_doses else with_opioid
+                at_risk |= with_opioid
             case _:
                 assert_never(rule)
     return at_risk
@@ -66,10 +62,16 @@ async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[st
     return by_class
 
 
-def _find_last_day_of_use(opioid: PatientRecord) -> str:
-    """Return a day after which a fill cannot count, even if it was picked up late and then deferred."""
-    received_on = add_days(opioid.filled_on, SOLD_DAYS_MAX) if opioid.sold_on is None else opioid.sold_on
-    return add_days(received_on or opioid.filled_on, opioid.days_supply + OPIOID_DAYS_SAVED_MAX)
+def _drop_used_up(opioids: _Records, all_records: _Records, since: Mapping[str, str]) -> _Records:
+    """Leave out the fills that end before their patient's day, even if they were deferred."""
+    unlimited = {patient for patient, one in all_records if may_save_more_days(one.days_supply, one.partial_fill)}
+    return [
+        (patient, record)
+        for patient, record in opioids
+        if patient in unlimited
+        or record.sold_on is None  # Only its text shows when it was picked up.
+        or add_days(record.sold_on or record.filled_on, record.days_supply + OPIOID_DAYS_SAVED_MAX) >= since[patient]
+    ]
 
 
 async def _select_many_providers(tx: Transaction, records: _Records, policy: Policy) -> set[str]:
@@ -91,13 +93,8 @@ async def _select_high_doses(tx: Transaction, opioids: _Records, policy: Policy)
     by_patient = defaultdict(list)
     for patient, record in opioids:
         if supply := supplies.get(record.key):
-            by_patient[patient].append(supply)
-    return {patient for patient, own in by_patient.items() if can_reach("daily_mme", _assume_worst(own), policy)}
-
-
-def _assume_worst(supplies: Collection[Supply]) -> list[Supply]:
-    worst_cases = find_worst_case_supplies(supplies)
-    return [worst_cases.get(supply.key, supply) for supply in supplies]
+            by_patient[patient].append(assume_highest_dose(supply))
+    return {patient for patient, own in by_patient.items() if can_reach("daily_mme", own, policy)}
 
 
 def can_reach(rule: Rule, dispensed: Sequence[Supply], policy: Policy) -> bool:

@@ -26,7 +26,7 @@ def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Su
     flagged_by_key = {supply.key: supply for supply in flag_repeats(opioids)}
     worst_cases = {supply.key: supply.as_persons() for supply in supplies if supply.may_be_animal}
     for supply in opioids:
-        worst_case = _concentrate_dose(_take_quantity_literally(supply.as_persons()))
+        worst_case = assume_highest_dose(supply.as_persons())
         record = flagged_by_key[supply.key]
         # ``same_as`` is the key of the record that counts instead.
         if record.is_repeat and record.same_as and _may_be_another_fill(record, flagged_by_key[record.same_as]):
@@ -34,6 +34,11 @@ def find_worst_case_supplies(supplies: Collection[Supply]) -> dict[RecordKey, Su
         if worst_case is not supply:
             worst_cases[supply.key] = worst_case
     return worst_cases
+
+
+def assume_highest_dose(opioid: Supply) -> Supply:
+    """Return a supply with the dose that a questionable quantity or days' supply may hide."""
+    return _concentrate_dose(_take_quantity_literally(opioid))
 
 
 def _take_quantity_literally(supply: Supply) -> Supply:

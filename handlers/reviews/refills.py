@@ -79,8 +79,12 @@ def adjust_for_refills(supplies: Iterable[Supply], *, counts_repeats: bool = Fal
 
 
 def may_save_more_days(days_supply: int, partial_fill: int) -> bool:
-    """Return whether a fill may be deferred without losing the days that it is early. A very short one has too few to lose."""
-    return partial_fill > 0 or days_supply <= STRICT_DAYS_MAX // _ROUTINE_DIVISOR
+    """Return whether a fill may lead to more saved days than ``OPIOID_DAYS_SAVED_MAX``.
+
+    The parts of a fill are not shortened, a short fill may be earlier than it has days to lose, and an implant may last longer.
+    """
+    routine_days_max = STRICT_DAYS_MAX // _ROUTINE_DIVISOR
+    return partial_fill > 0 or not routine_days_max < days_supply <= STRICT_DAYS_MAX
 
 
 def _estimate_questionable_days(supplies: Iterable[Supply]) -> Iterator[Supply]:

@@ -110,6 +110,9 @@ def compound_of(quantity):
         ([HIGH | {"partial_fill": 1}], 56, True),
         ([HIGH, {"quantity": "1", "days_supply": 10}], 56, True),
         ([HIGH, {"quantity": "1", "days_supply": 11}], 56, False),
+        ([HIGH, {"quantity": "1", "days_supply": 100}], 56, False),
+        ([HIGH, {"quantity": "1", "days_supply": 101}], 56, True),
+        ([LOW, {"product_id": BENZODIAZEPINE}], 56, True),
         ([LOW | {"dosage_units": "02"}], 0, False),
         ([HIGH | {"dosage_units": "02"}], 0, True),
         ([LOW | {"days_supply": 300}], 0, False),
@@ -146,6 +149,20 @@ async def test_only_a_patient_at_risk_is_recounted(store, fields, is_recounted):
     await change(store, "UPDATE treatments SET records = 5")  # Only a recount repairs this.
     await story.fill(25)
     assert (before, await rows(store, "SELECT records FROM treatments")) == ([(1,)], [(2 if is_recounted else 6,)])
+
+
+@pytest.mark.parametrize("fields", [LOW, HIGH])
+async def test_a_step_that_is_repeated_counts_an_opioid_once(store, fields):
+    story = await Story.begin(store)
+    story.programme = example_programme(alert_daily_mme=90)
+    await story.settle()
+    ((cursor,),) = await rows(store, "SELECT passed_seq FROM projections WHERE name = 'treatments'")
+    await bring(store, record("first", filled_on=on(0), **fields), now=story.now)
+    await story.settle()
+    await change(store, f"UPDATE projections SET passed_seq = {cursor} WHERE name = 'treatments'")
+    await story.settle()
+    assert await rows(store, "SELECT records FROM treatments") == [(1,)]
+    assert await story.count("clinical_alerts") == (fields == HIGH)
 
 
 async def test_a_record_that_arrives_after_its_revision_is_not_added_to_the_treatment(store):

@@ -297,7 +297,7 @@ def count_days_saved(supplies):
 
 def test_early_refills_defer_an_opioid_only_up_to_the_limit_on_which_the_projection_relies():
     chance, saved = random.Random(1), set()
-    lengths = [days for days in (*range(1, 15), 28, 30, 30, 90, 100, 100, 300) if not may_save_more_days(days, 0)]
+    lengths = [days for days in (*range(1, 15), 28, 30, 30, 90, 100, 100, 101) if not may_save_more_days(days, 0)]
     for _ in range(300):
         day, supplies = 0, []
         for number in range(15):
