@@ -9,21 +9,23 @@ pharmacy revises that number out of Jonh's records, he becomes a patient of his 
 """
 
 from collections import defaultdict
-from collections.abc import Iterator, Sequence, Set
+from collections.abc import Iterator, Mapping, Sequence, Set
 from datetime import datetime
+from itertools import chain
 from typing import Final, NamedTuple
 
 from handlers.patients.keys import extract_keys
 from handlers.patients.match_evidence import is_supported
 from handlers.patients.merge_rule import MergeEvidence, load_merge_evidence
-from handlers.patients.persons import load_patients
+from handlers.patients.model import ValueFrequencies
+from handlers.patients.persons import load_people
 from handlers.patients.undone_merges import describe_likeness, divide_patient
 from store.contract import Transaction
 from store.operations import audit
 from store.operations.audit import AuditEntry, AuditKeys
 from store.operations.recording import Recording
 from store.patients import merge_checks, patients, proposals
-from store.patients.patients import KEY_DIGITS, SYSTEM, Decision, Move
+from store.patients.patients import SYSTEM, Decision, Move
 from store.patients.proposals import Proposal
 
 _MIX_UP_EVIDENCE: Final = "an automatic merge lost its evidence after an administrator merged this patient"
@@ -61,44 +63,70 @@ class Recheck(NamedTuple):
 
     match: Proposal
     patient_id: str
-    matches: Sequence[Proposal]
-    """All of the patient's merged matches."""
+    stored_homes: Mapping[int, Set[str] | None]
+    """The rare homes from the last check of each of the patient's automatic merges, by its number."""
     rare_homes: Set[str]
     """The hashes of the addresses and phone numbers that are rare enough to support a merge."""
     doubts: Sequence[_Doubt]
 
 
-async def recheck_next_merge(tx: Transaction) -> Recheck | None:
-    """Check the oldest flagged merge, or return None if there is none. This writes nothing."""
-    match = await merge_checks.find_unchecked_merge(tx)
-    return None if match is None else await _recheck(tx, match)
+async def recheck_next_merges(tx: Transaction, *, limit: int) -> list[Recheck]:
+    """Check the patients of the oldest flagged merges. This writes nothing."""
+    flagged = await merge_checks.load_unchecked_merges(tx, limit=limit)
+    return await _recheck(tx, flagged) if flagged else []
 
 
-async def apply_recheck(tx: Transaction, recheck: Recheck, *, audit_keys: AuditKeys, now: datetime) -> None:
-    """Undo the first merge that has lost its evidence, or store that the merges were checked."""
-    if recheck.doubts:
+async def apply_rechecks(tx: Transaction, checks: Sequence[Recheck], *, audit_keys: AuditKeys, now: datetime) -> None:
+    """Undo each patient's first merge that has lost its evidence, or else store that their merges were checked."""
+    if any(recheck.doubts for recheck in checks):
         await patients.lock_decisions(tx)
-        recheck = await _recheck(tx, recheck.match)  # An administrator may have decided meanwhile.
+        # An administrator may have decided meanwhile.
+        checks = await _recheck(tx, [recheck.match for recheck in checks])
+    checked_numbers: list[int] = []
+    for recheck in checks:
+        if await _undo_first_doubt(tx, recheck, audit_keys, now):
+            continue  # The recount flags the remaining merges again.
+        checked_numbers += recheck.stored_homes
+        for number, stored_homes in recheck.stored_homes.items():
+            if stored_homes != recheck.rare_homes:
+                await merge_checks.mark_merge_checked(tx, number, recheck.rare_homes)
+    await merge_checks.mark_checked(tx, checked_numbers)
+
+
+async def _undo_first_doubt(tx: Transaction, recheck: Recheck, audit_keys: AuditKeys, now: datetime) -> bool:
+    """Return False if no merge could be undone."""
     for doubt in recheck.doubts:
         if doubt.step.has_later_decision:  # That decision may have rested on the doubtful records.
             await proposals.propose_mix_up(tx, recheck.patient_id, [_MIX_UP_EVIDENCE], now=now)
         if doubt.can_be_undone:
             await _undo(tx, recheck.patient_id, doubt, audit_keys, now)
-            return  # The recount flags the remaining merges again.
-    checked_numbers = {match.no for match in (recheck.match, *recheck.matches) if match.has_automatic_merge}
-    for number in sorted(checked_numbers):
-        await merge_checks.mark_merge_checked(tx, number, recheck.rare_homes)
+            return True
+    return False
 
 
-async def _recheck(tx: Transaction, match: Proposal) -> Recheck:
-    patient_id = await patients.find_patient_id(tx, match.patient_id)
-    unmerged_ids = (await patients.load_keys(tx, [patient_id]))[patient_id]
-    matches = await proposals.load_matches(tx, [patient_id], "merged")
-    evidence = await _load_evidence(tx, patient_id, matches)
-    moves = await patients.load_current_moves(tx, unmerged_ids)
-    steps = _list_automatic_steps(unmerged_ids, moves)
-    doubts = [doubt for step in steps if (doubt := _find_doubt(step, evidence, matches))]
-    return Recheck(match, patient_id, matches, evidence.list_rare_homes(), doubts)
+async def _recheck(tx: Transaction, flagged: Sequence[Proposal]) -> list[Recheck]:
+    """Return one result for each patient of these merges."""
+    current_ids = await patients.find_patient_ids(tx, (match.patient_id for match in flagged))
+    flagged_by_patient = {current_ids[match.patient_id]: match for match in flagged}
+    ids_by_patient = await patients.load_keys(tx, flagged_by_patient)
+    all_matches = await proposals.load_matches(tx, flagged_by_patient, "merged")
+    all_moves = await patients.load_current_moves(tx, chain(*ids_by_patient.values()))
+    homes_by_number = await merge_checks.load_rare_homes(tx, (match.no for match in all_matches))
+    counts = ValueFrequencies()
+    people = await load_people(tx, flagged_by_patient.keys(), counts)
+
+    rechecks = []
+    for patient_id, flagged_match in flagged_by_patient.items():
+        unmerged_ids = ids_by_patient[patient_id]
+        matches = [match for match in all_matches if match.patient_id in unmerged_ids or match.other_id in unmerged_ids]
+        entries = [entry for person in people if person.decided_id == patient_id for entry in person.entries]
+        evidence = await load_merge_evidence(tx, entries, counts)
+        evidence.treat_as_rare(_list_once_rare_homes(evidence, matches, homes_by_number))
+        steps = _list_automatic_steps(unmerged_ids, [move for move in all_moves if move.patient_key in unmerged_ids])
+        doubts = [doubt for step in steps if (doubt := _find_doubt(step, evidence, matches))]
+        stored_homes = {match.no: homes_by_number.get(match.no) for match in matches if match.has_automatic_merge}
+        rechecks.append(Recheck(flagged_match, patient_id, stored_homes, evidence.list_rare_homes(), doubts))
+    return rechecks
 
 
 def _find_doubt(step: _Step, evidence: MergeEvidence, matches: Sequence[Proposal]) -> _Doubt | None:
@@ -120,17 +148,15 @@ def _is_confirmed_by_administrator(match: Proposal) -> bool:
     return match.has_automatic_merge and match.decided_by != SYSTEM
 
 
-async def _load_evidence(tx: Transaction, patient_id: str, matches: Sequence[Proposal]) -> MergeEvidence:
-    """Return a merged patient's evidence, in which an address or phone number that was once rare still counts."""
-    loaded = await load_patients(tx, [patient_id[:KEY_DIGITS]])
-    people = [person for person in loaded if person.decided_id == patient_id and not person.is_animal]
-    evidence = await load_merge_evidence(tx, [entry for person in people for entry in person.entries])
-    rare_homes = await merge_checks.load_rare_homes(tx, [match.no for match in matches])
-    if rare_homes is None:  # Release 0.7.0 stored none. Without a shared ID number, it merged only on a rare one.
-        had_number = any("same identity number" in match.evidence for match in matches)
-        rare_homes = set() if had_number else set(evidence.list_homes())
-    evidence.treat_as_rare(rare_homes)
-    return evidence
+def _list_once_rare_homes(
+    evidence: MergeEvidence, matches: Sequence[Proposal], homes_by_number: Mapping[int, Set[str]]
+) -> set[str]:
+    """Return a merged patient's addresses and phone numbers that were rare at an earlier check, and so still count."""
+    if stored := [homes_by_number[match.no] for match in matches if match.no in homes_by_number]:
+        return set(chain(*stored))
+    # Release 0.7.0 stored none. Without a shared ID number, it merged only on a rare one.
+    had_number = any("same identity number" in match.evidence for match in matches)
+    return set() if had_number else set(evidence.list_homes())
 
 
 def _list_automatic_steps(unmerged_ids: Sequence[str], moves: Sequence[Move]) -> Iterator[_Step]:

@@ -182,6 +182,11 @@ class ValueFrequencies:
     keys_with: dict[tuple[str, str], int] = field(default_factory=dict)
     """The number of patient keys that have a value, by field name and value."""
 
+    def select(self, forms: Iterable[NameVariant]) -> ValueFrequencies:
+        """Return a copy with the values of only these variants, which must be loaded."""
+        values = {value for form in forms for value in form.values}
+        return ValueFrequencies(self.patients, {value: self.keys_with[value] for value in values})
+
     def bits_of_name(self, kind: str, name: str, other: str) -> float:
         """Return the rarity of the more common of two spellings. ``kind`` is "last" or "first"."""
         key_count = max(self.keys_with.get((kind, name), 0), self.keys_with.get((kind, other), 0))

@@ -11,15 +11,15 @@ from store.contract import Transaction
 from store.patients.proposals import Proposal, load_matches, read_proposal
 
 
-async def find_newest_unchecked(tx: Transaction) -> Proposal | None:
-    """Return the newest pending match that must still be checked for an automatic merge, or None."""
-    row = await tx.row("proposals.newest_unchecked")
-    return None if row is None else read_proposal(row)
+async def load_newest_unchecked(tx: Transaction, *, limit: int) -> list[Proposal]:
+    """Return the newest pending matches that must still be checked for an automatic merge."""
+    return [read_proposal(row) for row in await tx.rows("proposals.newest_unchecked", limit=limit)]
 
 
-async def mark_checked(tx: Transaction, no: int) -> None:
-    """Store that a match was checked for an automatic merge."""
-    await tx.run("proposals.set_checked", no=no, is_checked=1)
+async def mark_checked(tx: Transaction, numbers: Collection[int], *, is_checked: bool = True) -> None:
+    """Store whether the matches with these numbers were checked."""
+    if numbers:
+        await tx.run("proposals.set_all_checked", numbers=sorted(numbers), is_checked=int(is_checked))
 
 
 async def request_check(tx: Transaction, patient_ids: Iterable[str]) -> None:
@@ -29,8 +29,7 @@ async def request_check(tx: Transaction, patient_ids: Iterable[str]) -> None:
 
 async def mark_unchecked(tx: Transaction, matches: Iterable[Proposal]) -> None:
     """Have these matches checked again for an automatic merge."""
-    for match in matches:
-        await tx.run("proposals.set_checked", no=match.no, is_checked=0)
+    await mark_checked(tx, {match.no for match in matches}, is_checked=False)
 
 
 async def request_recheck(tx: Transaction, patient_ids: Collection[str]) -> None:
@@ -40,10 +39,9 @@ async def request_recheck(tx: Transaction, patient_ids: Collection[str]) -> None
         await mark_unchecked(tx, (match for match in merged if match.has_automatic_merge))
 
 
-async def find_unchecked_merge(tx: Transaction) -> Proposal | None:
-    """Return the oldest match whose automatic merge must be checked again, or None."""
-    row = await tx.row("proposals.unchecked_merge")
-    return None if row is None else read_proposal(row)
+async def load_unchecked_merges(tx: Transaction, *, limit: int) -> list[Proposal]:
+    """Return the oldest matches whose automatic merges must be checked again."""
+    return [read_proposal(row) for row in await tx.rows("proposals.unchecked_merges", limit=limit)]
 
 
 async def mark_merge_checked(tx: Transaction, no: int, rare_homes: Iterable[str]) -> None:
@@ -51,7 +49,7 @@ async def mark_merge_checked(tx: Transaction, no: int, rare_homes: Iterable[str]
     await tx.run("proposals.set_merge_checked", no=no, rare_homes=sorted(rare_homes))
 
 
-async def load_rare_homes(tx: Transaction, numbers: Iterable[int]) -> set[str] | None:
-    """Return what ``mark_merge_checked`` stored for these matches, or None if it was called for none of them."""
-    rows = [row for number in numbers for row in await tx.rows("proposals.rare_homes", no=number)]
-    return {hashed for row in rows for hashed in json.loads(row["rare_homes"])} if rows else None
+async def load_rare_homes(tx: Transaction, numbers: Iterable[int]) -> dict[int, set[str]]:
+    """Return what ``mark_merge_checked`` stored for these matches. Those for which it was never called are left out."""
+    rows = await tx.rows("proposals.rare_homes", numbers=sorted(numbers))
+    return {row["no"]: set(json.loads(row["rare_homes"])) for row in rows}

@@ -132,7 +132,7 @@ async def load_decisions(tx: Transaction, keys: Iterable[str]) -> list[PastDecis
 
 async def load_current_moves(tx: Transaction, keys: Iterable[str]) -> list[Move]:
     """Return the moves of these keys that were not undone, oldest first."""
-    return sorted([Move._make(row) for key in keys for row in await tx.rows("patients.moves", patient_key=key)])
+    return sorted(map(Move._make, await tx.rows("patients.moves", keys=sorted(keys))))
 
 
 async def find_former_ids(tx: Transaction, patient_ids: Iterable[str]) -> set[str]:

@@ -35,7 +35,7 @@ SELECT act, from_patient_id, decided_at, seq, undone_seq FROM patient_links WHER
 
 -- name: moves
 SELECT no, patient_key, from_patient_id, to_patient_id, seq FROM patient_links
-WHERE patient_key = :patient_key AND act = 'merged' AND undone_seq IS NULL
+WHERE patient_key {in texts :keys} AND act = 'merged' AND undone_seq IS NULL
 
 -- name: parted
 -- The undone merges in which this ID left a patient, or another ID left this one.

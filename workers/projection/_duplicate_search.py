@@ -1,18 +1,28 @@
 """Run the steps that find and merge duplicate patients. ``projection.py`` decides when they get a turn."""
 
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Sequence
 from dataclasses import dataclass
 from datetime import datetime
 from functools import partial
+from typing import NamedTuple
 
 from handlers.context import ProgramSettings
-from handlers.patients.automatic_merges import apply_check, check_next_match
-from handlers.patients.duplicates import compare_earlier, compare_new, plan_writes
-from handlers.patients.merge_rechecks import apply_recheck, recheck_next_merge
+from handlers.patients.automatic_merges import MergeCheck, apply_checks, check_next_matches
+from handlers.patients.duplicates import Comparison, compare_earlier, compare_new, plan_writes
+from handlers.patients.merge_rechecks import Recheck, apply_rechecks, recheck_next_merges
 from store.contract import Store, Transaction
 from store.reviews.projection_progress import Progress
 
-_MATCHES_CHECKED_AT_ONCE = 10
+_MATCHES_CHECKED_AT_ONCE = 40
+"""A new fill may have to wait for one step. Even if each of these leads to a merge, it takes a few tenths of a second."""
+
+
+class _Step(NamedTuple):
+    """What one snapshot has found. Only the first of these that is due has any work."""
+
+    comparison: Comparison
+    rechecks: Sequence[Recheck] = ()
+    checks: Sequence[MergeCheck] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -27,53 +37,44 @@ class DuplicateSearch:
 
     async def take_step(self, progress: Progress) -> int | None:
         """Compare new records, or else decide merges. Return the last message that is compared, or None if nothing was due."""
-        comparison = await self.store.read(compare_new)
+        comparison, rechecks, checks = await self.store.read(partial(self._read_step, progress=progress))
         if comparison.is_any_new:
-            for write_results in plan_writes(comparison, now=self.clock()):
-                await self.write(write_results)
-        elif not await self._decide_next_merges(progress):
-            return None
-        return comparison.upto
+            await self._write_comparison(comparison)
+        await self._write_checks(apply_rechecks, rechecks, may_change_patient=lambda recheck: bool(recheck.doubts))
+        await self._write_checks(apply_checks, checks, may_change_patient=lambda check: bool(check.patient_ids))
+        return comparison.upto if comparison.is_any_new or rechecks or checks else None
 
     async def search_earlier_records(self, *, limit: int) -> bool:
         """Search some records of the history for duplicates again. Return False if none is left."""
         comparison = await self.store.read(partial(compare_earlier, limit=limit))
         if comparison is None:
             return False
+        await self._write_comparison(comparison)
+        return True
+
+    async def _read_step(self, tx: Transaction, progress: Progress) -> _Step:
+        comparison = await compare_new(tx)
+        is_rebuilding = (
+            progress.rebuild_to is not None
+        )  # Patients seem to have no records until a rebuild has read them.
+        if comparison.is_any_new or is_rebuilding:
+            return _Step(comparison)
+        rechecks = await recheck_next_merges(
+            tx, limit=_MATCHES_CHECKED_AT_ONCE
+        )  # Even if the site makes no more merges.
+        if rechecks or not self.programme.policy.merge_same_patients:
+            return _Step(comparison, rechecks=rechecks)
+        return _Step(comparison, checks=await check_next_matches(tx, limit=_MATCHES_CHECKED_AT_ONCE))
+
+    async def _write_comparison(self, comparison: Comparison) -> None:
         for write_results in plan_writes(comparison, now=self.clock()):
             await self.write(write_results)
-        return True
 
-    async def _decide_next_merges(self, progress: Progress) -> bool:
-        """Undo or make some automatic merges, if any is due. Return False if there was nothing to check."""
-        if progress.rebuild_to is not None:  # Patients seem to have no records until a rebuild has read them.
-            return False
-        return await _repeat_check(self._recheck_next_merge) or await _repeat_check(self._merge_next_match)
-
-    async def _recheck_next_merge(self) -> bool:
-        """Check one patient's automatic merges again, even if the site makes no more. Return False if none is flagged."""
-        recheck = await self.store.read(recheck_next_merge)
-        if recheck is None:
-            return False
-        await self.write(
-            partial(apply_recheck, recheck=recheck, audit_keys=self.programme.audit_keys, now=self.clock())
-        )
-        return True
-
-    async def _merge_next_match(self) -> bool:
-        """Merge the patients of one possible match if they are clearly one person. Return False if there was none to check."""
-        if not self.programme.policy.merge_same_patients:
-            return False
-        check = await self.store.read(check_next_match)
-        if check is None:
-            return False
-        await self.write(partial(apply_check, check=check, audit_keys=self.programme.audit_keys, now=self.clock()))
-        return True
-
-
-async def _repeat_check(check_next: Callable[[], Awaitable[bool]]) -> bool:
-    """Check some matches, so that their patients are then recomputed together. Return False if there was none to check."""
-    checked_count = 0
-    while checked_count < _MATCHES_CHECKED_AT_ONCE and await check_next():
-        checked_count += 1
-    return checked_count > 0
+    async def _write_checks[T](
+        self, apply: Callable[..., Awaitable[None]], checks: Sequence[T], *, may_change_patient: Callable[[T], bool]
+    ) -> None:
+        """Give each merge or undo its own transaction, because other writers wait for it. The other checks share the last one."""
+        batches = [[check] for check in checks if may_change_patient(check)]
+        batches.append([check for check in checks if not may_change_patient(check)])
+        for batch in filter(None, batches):
+            await self.write(partial(apply, checks=batch, audit_keys=self.programme.audit_keys, now=self.clock()))

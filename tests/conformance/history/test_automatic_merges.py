@@ -8,7 +8,7 @@ import pytest
 from frontends.patient_report.page import answer_page
 from handlers.history.disclosure.approved_records import load_approved_records
 from handlers.outcomes import Done
-from handlers.patients.automatic_merges import apply_check, check_next_match
+from handlers.patients.automatic_merges import apply_checks, check_next_matches
 from handlers.patients.keys import Person, patient_key
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
 from messages.patient import (
@@ -164,7 +164,7 @@ async def test_a_check_is_not_applied_after_one_of_its_patients_was_merged_into_
     await fill(office, "Fennelly")
     await fill(office, "Fenelly")
     await settle(office, is_on=False)
-    check = await office.store.read(check_next_match)
+    (check,) = await office.store.read(lambda tx: check_next_matches(tx, limit=10))
     assert len(check.patient_ids) == 2
     if is_merged_meanwhile:
         answer = await office.ask("ADA", "Omar", "Quill", "1990-10-20")
@@ -172,7 +172,7 @@ async def test_a_check_is_not_applied_after_one_of_its_patients_was_merged_into_
         (omar_id,) = listed.requests[0].patient_ids
         await office.send(PatientMerged(patient_id=omar_id, same_as=(max(check.patient_ids),), **DECISION))
 
-    await office.store.write(lambda tx: apply_check(tx, check, audit_keys=OFFICE.audit_keys, now=office.now))
+    await office.store.write(lambda tx: apply_checks(tx, [check], audit_keys=OFFICE.audit_keys, now=office.now))
     current_ids = await office.store.read(lambda tx: patients.find_patient_ids(tx, check.patient_ids))
     assert len(set(current_ids.values())) == (2 if is_merged_meanwhile else 1)
     automatic_merges = await rows(
