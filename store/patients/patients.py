@@ -97,16 +97,18 @@ async def find_patient_ids(tx: Transaction, keys: Iterable[str]) -> Mapping[str,
 
 async def select_merged_or_split(tx: Transaction, keys: Iterable[str]) -> set[str]:
     """Return those of these keys that were merged or split. Every other key is its own patient ID."""
-    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=list(keys))}
+    return {row["patient_key"] for row in await tx.rows("patients.not_alone", keys=sorted(keys))}
 
 
 async def load_keys(tx: Transaction, patients: Iterable[str]) -> Mapping[str, Sequence[str]]:
     """Return all keys of each patient. A key that was merged into another patient has none."""
     patient_ids = sorted(set(patients))
-    merged = {row["patient_key"] for row in await tx.rows("patients.aliases", keys=patient_ids)}
-    keys_by_patient = {patient: [] if patient in merged else [patient] for patient in patient_ids}
-    for row in await tx.rows("patients.merged_into", patients=patient_ids):
-        keys_by_patient[row["patient_id"]].append(row["patient_key"])
+    keys_by_patient = {patient: [patient] for patient in patient_ids}
+    for key, patient_id in await tx.rows("patients.merges", patients=patient_ids):
+        if patient_id is None:
+            keys_by_patient[key].remove(key)
+        else:
+            keys_by_patient[patient_id].append(key)
     return keys_by_patient
 
 

@@ -3,10 +3,11 @@
 SELECT patient_key, patient_id FROM patient_aliases
 WHERE patient_key {in texts :keys}
 
--- name: merged_into
--- The keys that were merged into these patients.
-SELECT patient_key, patient_id FROM patient_aliases
-WHERE patient_id {in texts :patients}
+-- name: merges
+-- The keys that were merged into these patients, and those of the patients who were merged into another.
+SELECT patient_key, patient_id FROM patient_aliases WHERE patient_id {in texts :patients}
+UNION ALL
+SELECT patient_key, NULL FROM patient_aliases WHERE patient_key {in texts :patients}
 
 -- name: decide sqlite
 -- Only one transaction at a time decides about patients. SQLite has one writer, so it needs no lock.
