@@ -8,6 +8,7 @@ Katherine and Kathrine are a "slip", and Robert and Bob are a "nickname". ``mode
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
+from itertools import combinations
 from typing import Final
 
 from jellyfish import damerau_levenshtein_distance, jaro_winkler_similarity
@@ -35,9 +36,10 @@ class PreparedName:
     full_names: frozenset[str]
     """The names for which the first word is a nickname, such as "robert" for "bob"."""
     features: frozenset[str]
-    """The words, the full names, the first letter and the last two letters.
+    """The text, its words, the full names, and any three of the first four letters in their order.
 
-    Two names at a close level always share a feature, because one typing error cannot change both ends.
+    Two names at a close level always share a feature, because one typing error leaves three of those letters in order. For
+    example, Smith and Msith share "mit". Other names rarely share one.
     """
 
 
@@ -47,7 +49,7 @@ def prepare_name(words: tuple[str, ...]) -> PreparedName:
     text = "".join(words)
     full_names = frozenset(_load_nicknames().canonicals_of(words[0]) if words else ())
     letters = sum({1 << (ord(letter) % 128) for letter in text})  # The letters of one alphabet get different bits.
-    features = full_names.union(words, (text[:1], text[-2:]))
+    features = full_names.union([text], words, map("".join, combinations(text[:4], 3)))
     return PreparedName(words, text, letters, full_names, features)
 
 

@@ -413,8 +413,8 @@ def _compare_names(form: NameVariant, other: NameVariant, counts: ValueFrequenci
     """
     if form.last > other.last:  # Either record may be the swapped one, and the argument order must not decide which.
         form, other = other, form
-    # A prepared name has its joined ``text`` and its ``features``, such as its words and first letter. Two names that share no
-    # feature cannot be close.
+    # A prepared name has its joined ``text`` and its ``features``, such as its words. Two names that share no feature cannot
+    # be close.
     last = prepare_name(form.last)
     first = prepare_name(form.first)
     other_last = prepare_name(other.last)
