@@ -34,9 +34,8 @@ async def mark_unchecked(tx: Transaction, matches: Iterable[Proposal]) -> None:
 
 async def request_recheck(tx: Transaction, patient_ids: Collection[str]) -> None:
     """Have the automatic merges of these patients checked again, because their evidence may have changed."""
-    if patient_ids:
-        merged = await load_matches(tx, patient_ids, "merged")
-        await mark_unchecked(tx, (match for match in merged if match.has_automatic_merge))
+    merged = await load_matches(tx, patient_ids, "merged")
+    await mark_unchecked(tx, (match for match in merged if match.has_automatic_merge))
 
 
 async def load_unchecked_merges(tx: Transaction, *, limit: int) -> list[Proposal]:
