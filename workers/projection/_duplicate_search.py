@@ -18,7 +18,7 @@ _MATCHES_CHECKED_AT_ONCE = 40
 
 
 class _Step(NamedTuple):
-    """What one snapshot has found. Only the first of these that is due has any work."""
+    """What one snapshot has found. At most one of these has any work."""
 
     comparison: Comparison
     rechecks: Sequence[Recheck] = ()
@@ -54,14 +54,11 @@ class DuplicateSearch:
 
     async def _read_step(self, tx: Transaction, progress: Progress) -> _Step:
         comparison = await compare_new(tx)
-        is_rebuilding = (
-            progress.rebuild_to is not None
-        )  # Patients seem to have no records until a rebuild has read them.
-        if comparison.is_any_new or is_rebuilding:
+        # Patients seem to have no records until a rebuild has read them.
+        if comparison.is_any_new or progress.rebuild_to is not None:
             return _Step(comparison)
-        rechecks = await recheck_next_merges(
-            tx, limit=_MATCHES_CHECKED_AT_ONCE
-        )  # Even if the site makes no more merges.
+        # Earlier merges are checked again even if the site makes no more.
+        rechecks = await recheck_next_merges(tx, limit=_MATCHES_CHECKED_AT_ONCE)
         if rechecks or not self.programme.policy.merge_same_patients:
             return _Step(comparison, rechecks=rechecks)
         return _Step(comparison, checks=await check_next_matches(tx, limit=_MATCHES_CHECKED_AT_ONCE))

@@ -2,6 +2,7 @@
 
 from datetime import date, timedelta
 from functools import partial
+from unittest.mock import Mock
 
 import pytest
 
@@ -10,6 +11,7 @@ from handlers.history.disclosure.approved_records import load_approved_records
 from handlers.outcomes import Done
 from handlers.patients.automatic_merges import apply_checks, check_next_matches
 from handlers.patients.keys import Person, patient_key
+from handlers.patients.merge_rechecks import recheck_next_merges
 from messages.history import HistoryReportCollected, HistoryRequestDecided, HistoryRequestsListed
 from messages.patient import (
     PatientMerged,
@@ -179,6 +181,38 @@ async def test_a_check_is_not_applied_after_one_of_its_patients_was_merged_into_
         office.store, "SELECT record FROM audit WHERE actor = 'pmp' AND act = 'patient.merged'"
     )
     assert len(automatic_merges) == (0 if is_merged_meanwhile else 1)
+
+
+async def test_a_match_is_checked_again_if_its_obstacle_is_declined_during_the_check(office):
+    await fill(office, "Fennelly", middle_name="ANN")
+    await fill(office, "Fenelly")
+    await fill(office, "Fennely", middle_name="ROSE")
+    await settle(office, is_on=False)
+    checks = await office.store.read(partial(check_next_matches, limit=10))
+    assert not any(check.patient_ids for check in checks)
+    ((rose_id,),) = await rows(office.store, "SELECT patient_key FROM patient_identities WHERE last_name = 'FENNELY'")
+    for check in checks:
+        if rose_id in (check.match.patient_id, check.match.other_id):
+            await office.send(PatientMergeDeclined(proposal=check.match.no, **DECISION))
+
+    await office.store.write(partial(apply_checks, checks=checks, audit_keys=OFFICE.audit_keys, now=office.now))
+    assert await settle(office) == 1
+
+
+@pytest.mark.parametrize(("check_next", "is_merged"), [(check_next_matches, False), (recheck_next_merges, True)])
+async def test_many_checks_need_no_more_statements_than_one(office, check_next, is_merged):
+    async def count_statements(tx, limit):
+        watched = Mock(wraps=tx)
+        assert len(await check_next(watched, limit=limit)) == limit
+        return len(watched.method_calls)
+
+    for last_name in ("Fennelly", "Fenelly"):
+        await fill(office, last_name)
+        await office.fills("Omar", last_name, "1990-10-20")
+    await settle(office, is_on=is_merged)
+    await change(office.store, "UPDATE patient_proposals SET is_checked = 0")
+    for_one, for_two = [await office.store.read(partial(count_statements, limit=limit)) for limit in (1, 2)]
+    assert for_two == for_one
 
 
 @pytest.mark.parametrize(("third_middle_name", "merged_keys"), [("ANN", 2), ("ROSE", 0)])

@@ -156,6 +156,22 @@ async def test_a_corrected_spelling_leaves_no_task_and_the_other_spellings_stay(
     assert await load_matches(office, "open") == []
 
 
+async def test_an_address_that_supports_one_merge_does_not_support_another_in_the_same_step(office):
+    omar = {"first_name": "OMAR", "date_of_birth": "1990-10-20"}
+    await report(office, "1")
+    await report(office, "2", last_name="FENELLY")
+    assert await settle(office) == 1
+    await change(office.store, "UPDATE patient_value_counts SET patient_keys = 50")
+    await report(office, "3", **omar, **OWN_LICENSE)
+    await report(office, "4", **omar, last_name="FENELLY", **OWN_LICENSE)
+    assert await settle(office) == 2
+
+    await report(office, "5")
+    await report(office, "4", "revise", **omar, last_name="FENELLY")
+    assert await settle(office) == 1
+    assert [match.no for match in await load_matches(office, "merged")] == [1]
+
+
 async def test_twins_are_separated_by_later_middle_names(office):
     await report(office, "1")
     await report(office, "2", last_name="FENELLY")

@@ -5,6 +5,7 @@ from math import log2
 
 import pytest
 
+from handlers.patients.comparison_levels import compare_name, prepare_name
 from handlers.patients.model import ValueFrequencies, compare, compare_patients, drop_clear_strangers, may_reach
 from handlers.patients.name_variants import build_name_variant, normalize_phone, normalize_street
 
@@ -161,6 +162,13 @@ def test_a_verdict_names_what_agrees_and_what_differs():
 )  # fmt: skip
 def test_a_street_is_the_number_and_one_word(address, street):
     assert normalize_street(address) == street
+
+
+def test_close_names_share_a_feature_wherever_their_typing_error_is() -> None:
+    names = [prepare_name(("".join(letters),)) for length in (3, 4, 5) for letters in product("abc", repeat=length)]
+    slips = [(name, other) for name, other in product(names, names) if compare_name(name, other) == "slip"]
+    assert slips
+    assert [(name.text, other.text) for name, other in slips if name.features.isdisjoint(other.features)] == []
 
 
 def test_no_clear_stranger_could_reach_a_probable_match() -> None:
