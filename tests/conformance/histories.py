@@ -62,7 +62,7 @@ async def _live(store: Store, seed: int) -> int:
             "alert_window_days": 20,
         }  # fmt: skip
     policy = both.projection.programme.policy.model_copy(update=numbers)
-    both.projection.programme = replace(both.projection.programme, policy=policy)
+    both.projection = replace(both.projection, programme=replace(both.projection.programme, policy=policy))
     compared = 0
     for _ in range(_STEPS):
         await _act(both, chance)

@@ -9,34 +9,24 @@ from collections.abc import Awaitable, Callable
 from dataclasses import dataclass, field
 from datetime import date, datetime, timedelta
 from functools import partial
-from typing import Protocol
 
 from handlers.context import ProgramSettings
 from handlers.program.policy import Policy
-from handlers.program.roles import Roles
 from store.contract import Conflict, Store, Transaction
 from store.reviews import projection_progress
 from store.reviews.projection_progress import Horizon, Progress
 from store.reviews.spans import Position
 
 
-class _Settings(Protocol):
-    """The public fields of ``TreatmentsProjection``. A caller may replace one at any time, so they are not copied."""
-
-    store: Store
-    programme: ProgramSettings
-    machine: str
-    lease_seconds: float
-
-    @property
-    def clock(self) -> Callable[[], datetime]: ...
-
-
 @dataclass(slots=True)
 class ProjectionStore:
     """One process's access to the projection's tables. Call ``begin_step`` before each step."""
 
-    _settings: _Settings = field(repr=False, compare=False)
+    store: Store
+    programme: ProgramSettings
+    clock: Callable[[], datetime]
+    machine: str
+    lease_seconds: float
     safe_seq: int = 0
     """Every message up to this sequence number is committed or rolled back, so the cursor may move that far."""
     read_ahead_to: Position = field(default_factory=lambda: Position(0))
@@ -48,18 +38,13 @@ class ProjectionStore:
     """The number of writes to the projection that this process knows of, for optimistic locking."""
 
     @property
-    def roles(self) -> Roles:
-        """Return the site's roles."""
-        return self._settings.programme.roles
-
-    @property
     def policy(self) -> Policy:
         """Return the thresholds with which results are computed."""
-        return self._settings.programme.policy
+        return self.programme.policy
 
     def today(self) -> date:
         """Return the date in the program's time zone."""
-        return self.policy.local_date(self._settings.clock())
+        return self.policy.local_date(self.clock())
 
     def begin_step(self, progress: Progress, horizon: Horizon) -> None:
         """Take over what a step has just read, and advance the safe position."""
@@ -79,17 +64,17 @@ class ProjectionStore:
 
     async def read[T](self, unit: Callable[[Transaction], Awaitable[T]]) -> T:
         """Read from a snapshot. That needs no lease."""
-        return await self._settings.store.read(unit)
+        return await self.store.read(unit)
 
     async def acquire_lease(self) -> bool:
         """Take the lease, or renew it when half of it has passed. Return False if another process holds it."""
-        now = self._settings.clock()
-        duration = timedelta(seconds=self._settings.lease_seconds)
+        now = self.clock()
+        duration = timedelta(seconds=self.lease_seconds)
         if self._leased_until is not None and now < self._leased_until - duration / 2:
             return True
         leased_until = now + duration
-        is_acquired = await self._settings.store.write(
-            partial(projection_progress.lease, leased_by=self._settings.machine, now=now, leased_until=leased_until)
+        is_acquired = await self.store.write(
+            partial(projection_progress.lease, leased_by=self.machine, now=now, leased_until=leased_until)
         )
         self._leased_until = leased_until if is_acquired else None
         return is_acquired
@@ -108,5 +93,5 @@ class ProjectionStore:
 
         if not await self.acquire_lease():  # This renews it. A large backlog may take longer than one lease.
             raise Conflict("Another process has the lease.")
-        await self._settings.store.write(write_if_current)
+        await self.store.write(write_if_current)
         self._version += 1

@@ -84,7 +84,7 @@ class StalePatients:
             marks = await load_marks(tx)
             if not marks:
                 return None
-            return marks, await recount_patients(tx, marks, self.db.policy, self.db.roles, self.db.today())
+            return marks, await recount_patients(tx, marks, self.db.policy, self.db.programme.roles, self.db.today())
 
         recounted = await self.db.read(recount)
         if recounted is None:

@@ -68,18 +68,16 @@ class TreatmentsProjection:
     _db: ProjectionStore = field(init=False)
     _messages: MessageProjector = field(init=False)
     _patients: StalePatients = field(init=False)
+    _duplicate_search: DuplicateSearch = field(init=False)
     _compares_at: float = 0.0
     """The monotonic time at which the search for duplicate patients may continue."""
     _steps_since_catch_up: int = 0
 
     def __post_init__(self) -> None:
-        self._db = ProjectionStore(self)
+        self._db = ProjectionStore(self.store, self.programme, self.clock, self.machine, self.lease_seconds)
         self._messages = MessageProjector(self._db)
         self._patients = StalePatients(self._db)
-
-    @property
-    def _duplicate_search(self) -> DuplicateSearch:
-        return DuplicateSearch(self.store, self.programme, self.clock, self._db.write)
+        self._duplicate_search = DuplicateSearch(self._db)
 
     async def run_once(self) -> int:
         """Do one step of the work. Return 0 if there is none, or if another process does it.

@@ -1,5 +1,6 @@
 """A backlog is read in several steps and written in several transactions. Other things happen in between."""
 
+from dataclasses import replace
 from datetime import timedelta
 
 import pytest
@@ -31,11 +32,12 @@ async def test_records_may_change_between_two_pages(store: Store, monkeypatch: p
 async def test_slow_work_keeps_the_lease(store: Store) -> None:
     """Otherwise two processes could take a large backlog from each other for ever."""
     await bring(store, record("1"))
+    times = [NOW]
 
     async def meanwhile() -> None:
-        slow.clock = lambda: NOW + timedelta(seconds=10)
+        times.append(NOW + timedelta(seconds=10))
 
-    slow = projection(Sleeper(store, meanwhile=meanwhile))
+    slow = replace(projection(Sleeper(store, meanwhile=meanwhile)), clock=lambda: times[-1])
     assert await slow.run_once()
     await bring(store, record("2"))
     assert not await projection(store, "two", seconds=16).run_once()

@@ -256,9 +256,8 @@ async def test_another_number_of_the_policy_counts_everybody_anew(pharmacy: Stor
     await bring(pharmacy, record("1", filled_on=FIRST - timedelta(days=40)), record("2"))
     await project(projection(pharmacy))
     assert len(await treatments_of(pharmacy)) == 1
-    other = projection(pharmacy)
-    other.programme = ProgramSettings(Policy(treatment_gap_days=5), Vault({}), ())
-    await project(other)
+    programme = ProgramSettings(Policy(treatment_gap_days=5), Vault({}), ())
+    await project(replace(projection(pharmacy), programme=programme))
     assert len(await treatments_of(pharmacy)) == 2
 
 
@@ -301,8 +300,7 @@ async def test_rule_29_a_crossing_keeps_the_day_on_which_it_was_noticed(pharmacy
     await bring(pharmacy, record("1"))
 
     async def noticed(days: int) -> list[tuple[Any, ...]]:
-        one = projection(pharmacy, f"m{days}", seconds=86_400.0 * days)
-        one.programme = programme
+        one = replace(projection(pharmacy, f"m{days}", seconds=86_400.0 * days), programme=programme)
         await one.begin_again()
         await project(one)
         return await rows(pharmacy, "SELECT patient_id, rule, raised_on, prescriber, noticed_on FROM clinical_alerts")
