@@ -21,7 +21,6 @@ from store.dispensing import unprojected_patients
 from store.patients import similar_names
 from store.reviews import catch_up, projection_progress, spans, treatments
 from store.reviews.projection_progress import Progress
-from store.reviews.reviews import Review
 from store.reviews.spans import Position
 from store.reviews.treatments import PatientRecord
 from workers.projection._projection_store import ProjectionStore
@@ -74,7 +73,7 @@ class MessageProjector:
         if backlog:  # This has its own transaction, so that the next attempt sees it after any failure.
             await self.db.write(partial(projection_progress.mark_begun, upto=backlog.upto))
         await self._apply_backlog(backlog, _Mode(may_exist, is_rebuilding, run.is_import))
-        await self._link_searched_names(cursor, backlog.upto)
+        await self._link_searched_names(cursor, backlog.upto, is_import=run.is_import)
         await self._delete_unprojected_rows(cursor, backlog)
         await self.db.write(partial(projection_progress.mark_read, upto=backlog.upto, late=backlog.late))
 
@@ -82,7 +81,7 @@ class MessageProjector:
         """Project a message that took effect after the cursor had passed it."""
         backlog = await self._read_backlog(seq - 1, seq, _BACKLOG_MAX)
         await self._apply_backlog(backlog, _Mode(may_exist=True))
-        await self._link_searched_names(seq - 1, seq)
+        await self._link_searched_names(seq - 1, seq, is_import=False)
         await self._delete_unprojected_rows(seq - 1, backlog)
         if backlog:
             await self.db.write(partial(catch_up.repeat_search_of_message, seq=seq))
@@ -148,7 +147,7 @@ class MessageProjector:
     async def _apply_backlog(self, backlog: Backlog, mode: _Mode) -> None:
         await self._add_number_pairs(backlog)
         for name_variants in backlog.identities():
-            await self.db.write(partial(add_name_variants, rows=name_variants))
+            await self.db.write(partial(add_name_variants, rows=name_variants, is_import=mode.is_import))
         for records, reviews in backlog.new(is_import=mode.is_import):
             if mode.is_rebuilding:
                 await self.db.write(partial(treatments.add_records, records=records))
@@ -157,11 +156,11 @@ class MessageProjector:
         for changed_records in backlog.changed():
             await self.db.write(partial(write_changed, changed=changed_records, is_import=mode.is_import))
 
-    async def _link_searched_names(self, after_seq: int, last_seq: int) -> None:
+    async def _link_searched_names(self, after_seq: int, last_seq: int, *, is_import: bool) -> None:
         """Link the names that these messages were the first to search for."""
         names = await self.db.read(partial(similar_names.load_first_searched, after=after_seq, upto=last_seq))
         for batch in batched(names, _SEARCHED_NAMES_AT_ONCE):
-            await self.db.write(partial(link_searched_names, names=batch))
+            await self.db.write(partial(link_searched_names, names=batch, is_import=is_import))
 
     async def _add_number_pairs(self, backlog: Backlog) -> None:
         """Store the prescribers' numbers that are new, so that the records are counted for the right accounts."""
@@ -172,7 +171,7 @@ class MessageProjector:
         for batch in batched(new_pairs, _NUMBER_PAIRS):
             await self.db.write(partial(prescriber_numbers.add_pairs, pairs=batch))
 
-    async def _add_new_records(self, records: Sequence[PatientRecord], reviews: Sequence[Review], mode: _Mode) -> None:
+    async def _add_new_records(self, records: Sequence[PatientRecord], reviews: Sequence[Row], mode: _Mode) -> None:
         results = await self.db.read(
             lambda tx: count_new_records(tx, records, reviews, self.db.policy, self.db.today())
         )
