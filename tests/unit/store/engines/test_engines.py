@@ -4,7 +4,7 @@ import asyncio
 import os
 import sqlite3
 import stat
-from contextlib import closing
+from contextlib import closing, nullcontext
 from pathlib import Path
 
 import asyncpg
@@ -13,7 +13,7 @@ import pytest
 from messages.errors import Misconfigured, StoreAway, StoreFull, StoreUnusable
 from store.contract import Transaction, is_postgres
 from store.engines.postgres import open_postgres
-from store.engines.sqlite import open_sqlite
+from store.engines.sqlite import SqliteTransaction, open_sqlite
 from tests.helpers.databases import count_inbox, sqlite_store
 from tests.helpers.postgres import Database
 from tests.helpers.site import locked
@@ -48,6 +48,32 @@ async def test_a_commit_is_on_the_disk(tmp_path: Path) -> None:
         for pragma, expected in (("journal_mode", "wal"), ("synchronous", 2), ("foreign_keys", 1)):
             rows = await store._writer.execute_fetchall(f"PRAGMA {pragma}")
             assert [row[0] for row in rows] == [expected]
+    finally:
+        await store.close()
+
+
+@pytest.mark.parametrize("script", ["", "NOT SQL;"], ids=["succeeds", "fails"])
+async def test_only_a_migration_keeps_temporary_data_in_files(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, script: str
+) -> None:
+    """A whole table may not fit into memory, but a batch of messages does."""
+    in_files, in_memory = 1, 2
+    during = []
+
+    async def read_setting(tx: SqliteTransaction) -> int:
+        return tx._connection.execute("PRAGMA temp_store").fetchone()[0]
+
+    async def note_setting(tx: SqliteTransaction) -> None:
+        during.append(await read_setting(tx))
+
+    monkeypatch.setattr("store.engines.sqlite.refuse_newer_store", note_setting)
+    monkeypatch.setattr("store.engines.sqlite.migrations", lambda _: [("0001", script)])
+    store = await open_sqlite(tmp_path / "pmp.db")
+    try:
+        before = await store.write(read_setting)
+        with pytest.raises(sqlite3.OperationalError) if script else nullcontext():
+            await store.migrate()
+        assert (before, *during, await store.write(read_setting)) == (in_memory, in_files, in_memory)
     finally:
         await store.close()
 
