@@ -40,12 +40,15 @@ async def page_overdue(
         yield await read_with_periods(tx, rows)
 
 
-async def load_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, DispenserHistory]:
+async def load_histories(
+    tx: Transaction, keys: Collection[str], *, with_rejected_days: bool = True
+) -> Mapping[str, DispenserHistory]:
     """Return these dispensers by their key, with everything that decides which days they owe."""
     if not keys:
         return {}
     rows = await tx.rows("dispensers.with_keys", dispensers=sorted(keys))
-    return {history.dispenser: history for history in await read_with_periods(tx, rows)}
+    histories = await read_with_periods(tx, rows, with_rejected_days=with_rejected_days)
+    return {history.dispenser: history for history in histories}
 
 
 async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str, DispenserHistory]:
@@ -58,18 +61,6 @@ async def lock_histories(tx: Transaction, keys: Collection[str]) -> Mapping[str,
 async def lock_history(tx: Transaction, dispenser: str) -> DispenserHistory:
     """Lock and return the history of one registered dispenser."""
     return (await lock_histories(tx, [dispenser]))[dispenser]
-
-
-async def load_incomplete(
-    tx: Transaction, numbers: Collection[str], covered_to: date
-) -> Mapping[str, DispenserHistory]:
-    """Return those dispensers that have gaps or a failed file, or have reported nothing after a day, by the numbers asked for.
-
-    Their ``rejected_days`` are not loaded.
-    """
-    rows = await tx.rows("dispensers.incomplete", numbers=sorted(numbers), covered_to=covered_to)
-    histories = await read_with_periods(tx, rows, with_rejected_days=False)
-    return {row["number"]: history for row, history in zip(rows, histories, strict=True)}
 
 
 async def read_with_periods(

@@ -22,7 +22,6 @@ from messages.values.typed import format_phone
 from store.contract import Transaction
 from store.dispensing import dispenser_histories, failed_files
 from store.dispensing.dispensers import Dispenser, DispenserHistory
-from store.dispensing.pharmacy_numbers import map_to_registered_numbers
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,19 +59,20 @@ async def check_reported_days(
     today: date,
     policy: Policy,
     *,
-    is_clinical: bool = False,
-    register: Mapping[str, Dispenser] | None = None,
+    is_clinical: bool,
+    register: Mapping[str, Dispenser],
 ) -> MissingDays:
     """Find the days of the report's period that its pharmacies have not reported, and warn of the recent ones.
 
     If a pharmacy has not reported a phone number, a clinical reader gets that of its contact. ``register`` has the
-    pharmacies' entries, without which a number that the registry lacks has no missing days.
+    pharmacies' entries. A pharmacy without one has no missing days.
     """
-    registered_numbers = map_to_registered_numbers(pharmacies, register or {})
     cutoff = compute_overdue_cutoff("pharmacy", today, policy)
-    incomplete = await dispenser_histories.load_incomplete(tx, set(registered_numbers.values()), cutoff)
-    histories = {number: incomplete[known] for number, known in registered_numbers.items() if known in incomplete}
-    awaited_periods = await failed_files.load_awaited_periods(tx, {history.dispenser for history in histories.values()})
+    entries = {number: register[number] for number in pharmacies if number in register}
+    keys = {number: entry.dispenser for number, entry in entries.items() if entry.may_lack_days(cutoff)}
+    incomplete = await dispenser_histories.load_histories(tx, set(keys.values()), with_rejected_days=False)
+    histories = {number: incomplete[key] for number, key in keys.items()}
+    awaited_periods = await failed_files.load_awaited_periods(tx, incomplete.keys())
     updated = {number: pharmacy.model_copy(update={"overdue_days": 0}) for number, pharmacy in pharmacies.items()}
     cautions: dict[str, Caution] = {}
     for number, history in histories.items():
