@@ -49,7 +49,9 @@ def prepare_name(words: tuple[str, ...]) -> PreparedName:
     text = "".join(words)
     full_names = frozenset(_load_nicknames().canonicals_of(words[0]) if words else ())
     letters = sum({1 << (ord(letter) % 128) for letter in text})  # The letters of one alphabet get different bits.
-    features = full_names.union([text], words, map("".join, combinations(text[:4], 3)))
+    # In Hangul, one typing error changes a syllable of several letters. But it cannot change both ends of a name.
+    ends = () if text.isascii() else (text[:1], text[-2:])
+    features = full_names.union([text], words, map("".join, combinations(text[:4], 3)), ends)
     return PreparedName(words, text, letters, full_names, features)
 
 

@@ -183,7 +183,7 @@ class ValueFrequencies:
     """The number of patient keys that have a value, by field name and value."""
 
     def select(self, forms: Iterable[NameVariant]) -> ValueFrequencies:
-        """Return a copy with the values of only these variants, which must be loaded."""
+        """Return a copy with the values of only these variants, so that those of other patients cannot change a score."""
         values = {value for form in forms for value in form.values}
         return ValueFrequencies(self.patients, {value: self.keys_with[value] for value in values})
 

@@ -199,6 +199,14 @@ async def test_a_match_is_checked_again_if_its_obstacle_is_declined_during_the_c
     assert await settle(office) == 1
 
 
+async def test_a_step_checks_only_one_match_of_the_patients_whom_it_merges(office):
+    for last_name in ("Fennelly", "Fenelly", "Fennely"):
+        await fill(office, last_name)
+    await settle(office, is_on=False)
+    (check,) = await office.store.read(partial(check_next_matches, limit=10))
+    assert len(check.patient_ids) == 3
+
+
 @pytest.mark.parametrize(("check_next", "is_merged"), [(check_next_matches, False), (recheck_next_merges, True)])
 async def test_many_checks_need_no_more_statements_than_one(office, check_next, is_merged):
     async def count_statements(tx, limit):

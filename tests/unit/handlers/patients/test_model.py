@@ -8,6 +8,7 @@ import pytest
 from handlers.patients.comparison_levels import compare_name, prepare_name
 from handlers.patients.model import ValueFrequencies, compare, compare_patients, drop_clear_strangers, may_reach
 from handlers.patients.name_variants import build_name_variant, normalize_phone, normalize_street
+from handlers.patients.names import name_words
 
 L, F = log2(20_000 / 4), log2(20_000 / 40)
 S, R = -20 + L + F + 15, -2 + 7 + 6 + 1
@@ -164,8 +165,12 @@ def test_a_street_is_the_number_and_one_word(address, street):
     assert normalize_street(address) == street
 
 
-def test_close_names_share_a_feature_wherever_their_typing_error_is() -> None:
-    names = [prepare_name(("".join(letters),)) for length in (3, 4, 5) for letters in product("abc", repeat=length)]
+@pytest.mark.parametrize(
+    ("alphabet", "lengths"), [("abc", (3, 4, 5)), ("ab\N{CYRILLIC SMALL LETTER DE}", (4,)), ("김강민수", (3,))]
+)
+def test_close_names_share_a_feature_wherever_their_typing_error_is(alphabet, lengths) -> None:
+    texts = ["".join(letters) for length in lengths for letters in product(alphabet, repeat=length)]
+    names = [prepare_name(name_words(text)) for text in texts]
     slips = [(name, other) for name, other in product(names, names) if compare_name(name, other) == "slip"]
     assert slips
     assert [(name.text, other.text) for name, other in slips if name.features.isdisjoint(other.features)] == []
