@@ -40,7 +40,7 @@ async def select_at_risk(
     for rule in list_enabled_rules(policy):
         match rule:
             case "prescribers_and_dispensers":
-                at_risk |= await _select_many_providers(tx, recent, policy)
+                at_risk |= await _select_many_providers(tx, recent, since, policy)
             case "opioid_with_benzodiazepine":
                 at_risk |= with_opioid.intersection(patient for patient, _ in by_class["benzodiazepine"])
             case "daily_mme" if reads_doses:
@@ -54,10 +54,12 @@ async def select_at_risk(
 
 
 async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[str, _Records]:
-    drugs = await load_by_ndc(tx, {ndc for _, record in records for ndc in record.products}) or {}
+    products = {record.product_id for _, record in records}
+    drugs = await load_by_ndc(tx, {ndc for product in products for ndc in product.split()}) or {}
+    classes = {one: {complete_drug(drugs[ndc]).drug_class for ndc in one.split() if ndc in drugs} for one in products}
     by_class = defaultdict(list)
     for patient, record in records:
-        for drug_class in {complete_drug(drugs[ndc]).drug_class for ndc in record.products if ndc in drugs}:
+        for drug_class in classes[record.product_id]:
             by_class[drug_class].append((patient, record))
     return by_class
 
@@ -74,17 +76,18 @@ def _drop_used_up(opioids: _Records, all_records: _Records, since: Mapping[str, 
     ]
 
 
-async def _select_many_providers(tx: Transaction, records: _Records, policy: Policy) -> set[str]:
-    owners = await number_holders.find_owners(tx, [record.key for _, record in records])
-    pharmacies = defaultdict(list)
+async def _select_many_providers(
+    tx: Transaction, records: _Records, since: Mapping[str, str], policy: Policy
+) -> set[str]:
+    by_patient = defaultdict(list)
     for patient, record in records:
-        pharmacies[patient].append(owners[record.key])
+        if add_days(record.filled_on, policy.alert_window_days) > since[patient]:
+            by_patient[patient].append(record)
     # Each fill may be another prescriber's, because residents share their hospital's DEA number.
-    return {
-        patient
-        for patient, own in pharmacies.items()
-        if len(own) >= policy.alert_prescribers and len(set(own)) >= policy.alert_dispensers
-    }
+    fills_min = max(policy.alert_prescribers, policy.alert_dispensers)
+    keys = {patient: [record.key for record in own] for patient, own in by_patient.items() if len(own) >= fills_min}
+    owners = await number_holders.find_owners(tx, [key for own in keys.values() for key in own])
+    return {patient for patient, own in keys.items() if len({owners[key] for key in own}) >= policy.alert_dispensers}
 
 
 async def _select_high_doses(tx: Transaction, opioids: _Records, policy: Policy) -> set[str]:

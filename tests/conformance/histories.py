@@ -48,7 +48,7 @@ async def compare(store: Store, seed: int) -> int:
     with (
         patch.multiple(_projected_messages, _PAGE_RECORDS=1, _BACKLOG_MAX=5),
         patch.multiple(_stale_patients, _MISSED_REVIEWS_AT_ONCE=1),
-        patch.multiple(backlog, _SLICE_MIN=2),
+        patch.multiple(backlog, _SLICE_MAX=2, _VARIANTS_MAX=2, _CHANGES_MAX=2),
     ):
         return await _live(store, seed)
 

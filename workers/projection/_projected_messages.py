@@ -20,7 +20,7 @@ from store.contract import Row
 from store.dispensing import unprojected_patients
 from store.patients import similar_names
 from store.reviews import catch_up, projection_progress, spans, treatments
-from store.reviews.projection_progress import Progress
+from store.reviews.projection_progress import NewReview, Progress
 from store.reviews.spans import Position
 from store.reviews.treatments import PatientRecord
 from workers.projection._projection_store import ProjectionStore
@@ -148,7 +148,7 @@ class MessageProjector:
         await self._add_number_pairs(backlog)
         for name_variants in backlog.identities():
             await self.db.write(partial(add_name_variants, rows=name_variants, is_import=mode.is_import))
-        for records, reviews in backlog.new(is_import=mode.is_import):
+        for records, reviews in backlog.new():
             if mode.is_rebuilding:
                 await self.db.write(partial(treatments.add_records, records=records))
             else:
@@ -171,7 +171,9 @@ class MessageProjector:
         for batch in batched(new_pairs, _NUMBER_PAIRS):
             await self.db.write(partial(prescriber_numbers.add_pairs, pairs=batch))
 
-    async def _add_new_records(self, records: Sequence[PatientRecord], reviews: Sequence[Row], mode: _Mode) -> None:
+    async def _add_new_records(
+        self, records: Sequence[PatientRecord], reviews: Sequence[NewReview], mode: _Mode
+    ) -> None:
         results = await self.db.read(
             lambda tx: count_new_records(tx, records, reviews, self.db.policy, self.db.today())
         )

@@ -218,7 +218,7 @@ async def test_any_size_of_page_makes_the_same(pharmacy: Store, monkeypatch: pyt
         (_stale_patients, "_PATIENTS_FLAGGED_AT_ONCE", 1),
     ):
         monkeypatch.setattr(module, name, size)
-    monkeypatch.setattr(backlog, "_SLICE_MIN", 2)
+    monkeypatch.setattr(backlog, "_SLICE_MAX", 2)
     names = ("ROBIN", "KIM", "SAM", "BO")
     await bring(pharmacy, *(record(f"{n}", patient={"first_name": names[n % 4]}) for n in range(13)))
     await project(projection(pharmacy))
