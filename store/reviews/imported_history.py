@@ -6,6 +6,7 @@ queued patient who gets a new fill joins those.
 """
 
 from collections.abc import Collection, Mapping, Sequence
+from datetime import date
 
 from store.contract import Row, Transaction
 from store.reviews.treatments import RecountMark
@@ -32,7 +33,8 @@ async def load_by_birth_dates(tx: Transaction, days: Collection[str], *, after: 
 
 async def queue_patients(tx: Transaction, days: Mapping[str, str]) -> None:
     """Queue patient keys, each with the first day to recount. Only the projection may call this, between two of its recounts."""
-    rows = [(key, _NO_MARKS, first_day) for key, first_day in sorted(days.items())]
+    # Without marks, an empty day would list the patient for the catch-up, which comes last.
+    rows = [(key, _NO_MARKS, first_day or date.min.isoformat()) for key, first_day in sorted(days.items())]
     await tx.insert_all("imported_history.queue_patient", rows)
 
 

@@ -8,9 +8,10 @@ import pytest
 
 from handlers.patients.duplicates import compare_earlier, plan_writes
 from handlers.program.policy import Policy
-from store.reviews import catch_up, spans, treatments
+from store.reviews import catch_up, imported_history, spans, treatments
 from store.reviews.catch_up import Remaining
 from store.reviews.spans import Position
+from store.reviews.treatments import FROM_FIRST_RECORD
 from tests.helpers.databases import change, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.merges import BORN_ON, LICENSE, repeat_migration, settle
@@ -180,3 +181,9 @@ async def test_late_messages_are_searched_again_without_the_years_between_them(s
         for write in plan_writes(comparison, now=NOW):
             await store.write(write)
     assert searched == [(9000, 9000), (5, 5), (4000, 4000), (9020, 9050)]
+
+
+async def test_an_imported_patient_who_is_recounted_from_the_first_record_does_not_wait_for_the_catch_up(store):
+    await store.write(lambda tx: imported_history.queue_patients(tx, {"linked": FROM_FIRST_RECORD}))
+    (queued,) = await store.read(lambda tx: imported_history.load_queued(tx, limit=9))
+    assert queued.patient_key == "linked"
