@@ -13,7 +13,7 @@ from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
 from handlers.reviews.questionable_fills import assume_highest_dose
 from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX, may_save_more_days
 from handlers.reviews.supply import Supply, daily_mme
-from handlers.reviews.supply_records import load_alert_supplies, may_count
+from handlers.reviews.supply_records import LOOKBACK_DAYS, load_alert_supplies, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Transaction
 from store.dispensing import number_holders
@@ -66,7 +66,13 @@ async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[st
 
 def _drop_used_up(opioids: _Records, all_records: _Records, since: Mapping[str, str]) -> _Records:
     """Leave out the fills that end before their patient's day, even if they were deferred."""
-    unlimited = {patient for patient, one in all_records if may_save_more_days(one.days_supply, one.partial_fill)}
+    # A long history may have begun before the records that were loaded, with a fill whose saved days have lasted since.
+    unlimited = {
+        patient
+        for patient, record in all_records
+        if may_save_more_days(record.days_supply, record.partial_fill)
+        or add_days(record.filled_on, LOOKBACK_DAYS // 2) < since[patient]
+    }
     return [
         (patient, record)
         for patient, record in opioids

@@ -10,10 +10,12 @@ from handlers.program.policy import Policy
 from handlers.reviews import projection, threshold_crossings
 from handlers.reviews.at_risk import select_at_risk
 from handlers.reviews.clinical_alerts import Rule
+from store.dispensing.drugs import Composition
 from store.reviews.treatments import load_patient_records
 from tests.conformance.reviews.duties import COLLEAGUE, DAY, DEA, START, Story, on
 from tests.helpers.databases import change, rows, sqlite_store
-from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, bring, record
+from tests.helpers.drug_table import put_drugs
+from tests.helpers.records import BENZODIAZEPINE, OPIOID, UNKNOWN, bring, drug, record
 from tests.unit.handlers.bench import example_programme
 
 pytestmark = pytest.mark.long
@@ -170,3 +172,23 @@ async def test_a_record_that_arrives_after_its_revision_is_not_added_to_the_trea
     await story.fill(0, number="7", status="revise", quantity="45")
     await story.fill(0, number="7")
     assert await rows(store, "SELECT records FROM treatments") == [(1,)]
+
+
+async def test_days_that_were_saved_before_the_loaded_records_still_cause_an_alert(store):
+    story = await Story.begin(store)
+    story.programme = example_programme(alert_daily_mme=90)
+    morphine = drug("00406831501", "II", "opioid", Composition("morphine", "15 mg", "tablet"))
+    await store.write(lambda tx: put_drugs(tx, drugs=[morphine], now=story.now))
+    parts = [
+        (0, {"partial_fill": 1, "days_supply": 60, "quantity": "320"}),
+        (2, {"partial_fill": 2, "quantity": "160"}),
+    ]
+    fills = [(day, fields | {"prescription_number": "P"}) for day, fields in parts]
+    fills += [(32 + 30 * month, {"quantity": "160"}) for month in range(18)]
+    fills += [(542 + 57, {"quantity": "30", "product_id": morphine.ndc})]
+    for number, (day, fields) in enumerate(fills):
+        assert not await story.count("clinical_alerts")
+        story.now = START + (day - 700) * DAY
+        await bring(store, record(str(number), filled_on=on(day - 700), **fields), now=story.now)
+        await story.settle()
+    assert await story.count("clinical_alerts")
