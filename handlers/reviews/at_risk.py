@@ -56,7 +56,10 @@ async def select_at_risk(
 async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[str, _Records]:
     products = {record.product_id for _, record in records}
     drugs = await load_by_ndc(tx, {ndc for product in products for ndc in product.split()}) or {}
-    classes = {one: {complete_drug(drugs[ndc]).drug_class for ndc in one.split() if ndc in drugs} for one in products}
+    classes = {
+        product: {complete_drug(drugs[ndc]).drug_class for ndc in product.split() if ndc in drugs}
+        for product in products
+    }
     by_class = defaultdict(list)
     for patient, record in records:
         for drug_class in classes[record.product_id]:
