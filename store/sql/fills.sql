@@ -9,9 +9,8 @@ LIMIT :limit
 -- name: of_keys postgres
 SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
 FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
-JOIN record_months AS m ON m.month >= :from_month AND m.month <= :to_month
-CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value
-    AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
+CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE patient_key || '' = k.value
+    AND month + 0 >= :from_month AND month + 0 <= :to_month AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 LIMIT :limit
@@ -26,8 +25,8 @@ GROUP BY 7, 8, 9, 10, 11, 12
 
 -- name: newest postgres
 SELECT DISTINCT ON (7, 8, 9, 10, 11, 12) {d.fill_key}, {d.fill_patient}, d.original
-FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value) CROSS JOIN record_months AS m
-CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE month = m.month AND patient_key = k.value OFFSET 0) AS r
+FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
+CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE patient_key || '' = k.value OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
 ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
