@@ -13,12 +13,12 @@ from handlers.reviews.clinical_alerts import Rule, list_enabled_rules
 from handlers.reviews.questionable_fills import assume_highest_dose
 from handlers.reviews.refills import OPIOID_DAYS_SAVED_MAX, may_save_more_days
 from handlers.reviews.supply import Supply, daily_mme
-from handlers.reviews.supply_records import LOOKBACK_DAYS, load_alert_supplies, may_count
+from handlers.reviews.supply_records import load_alert_supplies, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Transaction
 from store.dispensing import number_holders
 from store.dispensing.drugs import load_by_ndc
-from store.reviews.treatments import PatientRecord
+from store.reviews.treatments import PatientRecord, load_patient_records
 
 type _Records = Collection[tuple[str, PatientRecord]]
 """Records, each with its patient."""
@@ -30,6 +30,7 @@ async def select_at_risk(
     """Return the patients who may reach a threshold from their day in ``since`` on.
 
     Only a record's text shows its dose. Without ``reads_doses``, no text is read, and any opioid may reach that threshold.
+    With it, each patient must be a single patient key.
     """
     recent = [
         (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
@@ -45,7 +46,7 @@ async def select_at_risk(
                 at_risk |= with_opioid.intersection(patient for patient, _ in by_class["benzodiazepine"])
             case "daily_mme" if reads_doses:
                 opioids = [(patient, record) for patient, record in by_class["opioid"] if patient not in at_risk]
-                at_risk |= await _select_high_doses(tx, _drop_used_up(opioids, records, since), policy)
+                at_risk |= await _select_high_doses(tx, await _drop_used_up(tx, opioids, since), policy)
             case "daily_mme":
                 at_risk |= with_opioid
             case _:
@@ -67,22 +68,25 @@ async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[st
     return by_class
 
 
-def _drop_used_up(opioids: _Records, all_records: _Records, since: Mapping[str, str]) -> _Records:
-    """Leave out the fills that end before their patient's day, even if they were deferred."""
-    # A long history may have begun before the records that were loaded, with a fill whose saved days have lasted since.
-    unlimited = {
-        patient
-        for patient, record in all_records
-        if may_save_more_days(record.days_supply, record.partial_fill)
-        or add_days(record.filled_on, LOOKBACK_DAYS // 2) < since[patient]
-    }
-    return [
-        (patient, record)
-        for patient, record in opioids
-        if patient in unlimited
-        or record.sold_on is None  # Only its text shows when it was picked up.
-        or add_days(record.sold_on or record.filled_on, record.days_supply + OPIOID_DAYS_SAVED_MAX) >= since[patient]
+async def _drop_used_up(tx: Transaction, opioids: _Records, since: Mapping[str, str]) -> _Records:
+    """Leave out the fills that end before their patient key's day, even if they were deferred."""
+    used_up = {record for key, record in opioids if _is_used_up(record, since[key])}
+    if not used_up:
+        return opioids
+    # Saved days can last for years, so the whole history matters.
+    histories = await load_patient_records(tx, {record.patient_key: 0 for record in used_up})
+    records = [*opioids, *((record.patient_key, record) for record in histories)]
+    irregular = [
+        (key, record) for key, record in records if may_save_more_days(record.days_supply, record.partial_fill)
     ]
+    unlimited = {key for key, _ in (await _group_by_drug_class(tx, irregular))["opioid"]} if irregular else ()
+    return [(key, record) for key, record in opioids if key in unlimited or record not in used_up]
+
+
+def _is_used_up(opioid: PatientRecord, day: str) -> bool:
+    if opioid.sold_on is None:  # Only its text shows when it was picked up.
+        return False
+    return add_days(opioid.sold_on or opioid.filled_on, opioid.days_supply + OPIOID_DAYS_SAVED_MAX) < day
 
 
 async def _select_many_providers(

@@ -39,7 +39,7 @@ from store.fill_rows import normalize_prescription_number, read_fill_key
 WAITING_SHARE: Final = 4
 """A refill is deferred if it arrives in the last quarter (1/4) of the earlier supply."""
 OPIOID_DAYS_SAVED_MAX: Final = STRICT_DAYS_MAX // WAITING_SHARE
-"""An opioid ends at most this long after its own days, unless the patient has a fill that ``may_save_more_days``."""
+"""An opioid ends at most this long after its own days, unless an opioid of the patient ``may_save_more_days``."""
 _ROUTINE_DIVISOR: Final = 10
 """A refill in the last tenth of the days dispensed, such as on day 28 of 30, is ordinary however often it happens."""
 _MONTH_DAYS_MIN: Final = 28

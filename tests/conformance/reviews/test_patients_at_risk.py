@@ -112,6 +112,7 @@ def compound_of(quantity):
         ([HIGH | {"partial_fill": 1}], 56, True),
         ([HIGH, {"quantity": "1", "days_supply": 10}], 56, True),
         ([HIGH, {"quantity": "1", "days_supply": 11}], 56, False),
+        ([HIGH, {"product_id": UNKNOWN, "days_supply": 10}], 56, False),
         ([HIGH, {"quantity": "1", "days_supply": 100}], 56, False),
         ([HIGH, {"quantity": "1", "days_supply": 101}], 56, True),
         ([LOW, {"product_id": BENZODIAZEPINE}], 56, True),
