@@ -27,7 +27,7 @@ from handlers.context import ProgramSettings
 from handlers.patients.rekeying import next_moves, write_moves
 from store.contract import Conflict, Store, Transaction
 from store.reviews import catch_up, imported_history, projection_progress, treatments
-from store.reviews.projection_progress import Horizon, OtherWork, Progress
+from store.reviews.projection_progress import Horizon, Progress
 from workers.projection._duplicate_search import DuplicateSearch
 from workers.projection._projected_messages import MessageProjector
 from workers.projection._projection_store import ProjectionStore
@@ -50,7 +50,6 @@ class _State(NamedTuple):
     horizon: Horizon
     """The newest message, and the transactions that may still commit an older one."""
     late_seqs: Sequence[int]
-    other: OtherWork
     batch_seqs: Sequence[int]
     """The first batches of an import that the cursor has not passed. A rebuild does not treat them specially."""
 
@@ -88,8 +87,8 @@ class TreatmentsProjection:
         state = await self.store.read(_read_state)
         self._db.begin_step(state.progress, state.horizon)
         try:
-            if state.other.rekeyed_seq is not None:
-                return await self._update_patient_keys(after_seq=state.other.rekeyed_seq)
+            if state.progress.rekeyed_seq is not None:
+                return await self._update_patient_keys(after_seq=state.progress.rekeyed_seq)
             return await self._take_step(state)
         except Conflict:  # Another process does the work.
             return 0
@@ -103,8 +102,8 @@ class TreatmentsProjection:
         state = await self.store.read(_read_state)
         progress = state.progress
         has_unread_messages = progress.passed_seq < state.horizon.seq or bool(state.late_seqs)
-        is_migrating = progress.rebuild_to is not None or state.other.rekeyed_seq is not None
-        if has_unread_messages or is_migrating or state.other.has_stale_patients:
+        is_migrating = progress.rebuild_to is not None or progress.rekeyed_seq is not None
+        if has_unread_messages or is_migrating or progress.has_stale_patients:
             return False
         return not self._patients.has_policy_changed(progress) and not await self.store.read(_has_patients_to_catch_up)
 
@@ -126,9 +125,10 @@ class TreatmentsProjection:
         return int(pause_seconds > 0)
 
     def _has_changes_to_project(self, state: _State) -> bool:
-        has_new_messages = state.progress.passed_seq < self._db.safe_seq
-        is_everybody_stale = self._is_everybody_stale(state.progress)
-        has_patients = state.other.has_stale_patients or (state.other.has_imported_patients and not state.batch_seqs)
+        progress = state.progress
+        has_new_messages = progress.passed_seq < self._db.safe_seq
+        is_everybody_stale = self._is_everybody_stale(progress)
+        has_patients = progress.has_stale_patients or (progress.has_imported_patients and not state.batch_seqs)
         return has_new_messages or is_everybody_stale or bool(state.late_seqs) or has_patients
 
     def _is_everybody_stale(self, progress: Progress) -> bool:
@@ -221,6 +221,5 @@ async def _read_state(tx: Transaction) -> _State:
         progress=progress,
         horizon=await projection_progress.horizon(tx),
         late_seqs=await projection_progress.load_settled_late(tx, limit=_LATE_MESSAGES_AT_ONCE),
-        other=await projection_progress.find_other_work(tx),
         batch_seqs=() if is_rebuilding else batch_seqs,
     )
