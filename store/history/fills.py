@@ -48,8 +48,8 @@ class FillSearchResult:
 async def load_by_patient_keys(
     tx: Transaction, keys: Collection[str], *, from_on: date, to_on: date, limit: int
 ) -> Sequence[Row]:
-    """Return the rows of the active, indexed records under these patient keys that were filled in a period."""
-    return await tx.rows(
+    """Return the rows of the active, indexed records under these patient keys that were filled in a period, oldest first."""
+    rows = await tx.rows(
         "fills.of_keys",
         keys=sorted(keys),
         from_month=to_month_number(from_on.isoformat()),
@@ -58,6 +58,7 @@ async def load_by_patient_keys(
         to_on=to_on,
         limit=limit,
     )
+    return sorted(rows, key=get_position)
 
 
 async def load_all_by_patient_keys(tx: Transaction, keys: Collection[str]) -> Sequence[Row]:

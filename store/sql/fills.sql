@@ -29,7 +29,7 @@ FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
 CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE patient_key || '' = k.value OFFSET 0) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
-ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC
+ORDER BY 7, 8, 9, 10, 11, 12, d.filled_on DESC, 1, 2, 4, 5, 6
 
 -- name: unread_messages sqlite
 -- The last message that the projection has passed, the newest one, the first with unread records, and the first that stored

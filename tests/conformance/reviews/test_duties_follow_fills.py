@@ -11,6 +11,7 @@ from messages.account import AccountDeactivated
 from messages.history import HistoryActivityRequested
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
+from store.history.fills import load_all_by_patient_keys
 from store.reviews import treatments
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
 from tests.helpers.databases import change, rows
@@ -406,3 +407,11 @@ async def test_a_record_is_projected_once_if_a_differing_duplicate_arrives_first
     # After a duplicate key, the step would be repeated. But PostgreSQL logs that key.
     assert {len(call.args[1]) for call in add_records.call_args_list} == {1}
     assert await rows(store, "SELECT count(*) FROM patient_records") == [(1,)]
+
+
+async def test_a_patients_fills_come_in_the_same_order_however_they_arrived(story):
+    for number, day in (("3", 1), ("2", 0), ("1", 0)):
+        await story.fill(day, number=number, reported=1)
+    (keys,) = await rows(story.store, "SELECT DISTINCT patient_key FROM patient_records")
+    found = await story.store.read(lambda tx: load_all_by_patient_keys(tx, keys))
+    assert [row["prescription_number"] for row in found] == ["1", "2", "3"]
