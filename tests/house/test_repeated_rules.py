@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-pytestmark = pytest.mark.long
+pytestmark = [pytest.mark.long, pytest.mark.rotating]
 
 ROOT = Path(__file__).parents[2]
 RULES = "conformance/rules/test_rules"

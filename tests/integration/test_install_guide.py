@@ -9,6 +9,8 @@ from contextlib import ExitStack
 from pathlib import Path
 from urllib.parse import urlsplit
 
+import pytest
+
 from frontends.local.sample_account import add_test_account
 from tests.helpers.first_history import Terminal, get_first_history
 from tests.helpers.servers import ask_management
@@ -40,6 +42,7 @@ async def open_account(store_file):
         await add_test_account(store, factory.now())
 
 
+@pytest.mark.rotating
 def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
     """Only places and names differ from a server: other tests use this broker too, and the user stays the same."""
     data, desk, tools = (tmp_path / name for name in ("data", "desk", "tools"))

@@ -29,8 +29,10 @@ async def world(tmp_path):
         yield opened
 
 
-async def test_no_story_breaks_a_promise(world):
-    for seed in SEEDS:
+@pytest.mark.rotating
+@pytest.mark.parametrize("first", range(4))
+async def test_no_story_breaks_a_promise(world, first):
+    for seed in SEEDS[first::4]:
         for kind in await play_seed(world, seed):
             pytest.fail(f"Seed {seed} breaks {await explain(world, invent_story(seed), kind)}", pytrace=False)
 
