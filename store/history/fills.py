@@ -48,7 +48,10 @@ class FillSearchResult:
 async def load_by_patient_keys(
     tx: Transaction, keys: Collection[str], *, from_on: date, to_on: date, limit: int
 ) -> Sequence[Row]:
-    """Return the rows of the active, indexed records under these patient keys that were filled in a period, oldest first."""
+    """Return the rows of the active, indexed records under these patient keys that were filled in a period, oldest first.
+
+    If there are more than ``limit``, any of them may be missing.
+    """
     rows = await tx.rows(
         "fills.of_keys",
         keys=sorted(keys),
