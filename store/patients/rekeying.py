@@ -13,12 +13,6 @@ from store.reviews.spans import Span
 from store.reviews.treatments import to_month_number
 
 
-async def load_progress(tx: Transaction) -> int | None:
-    """Return the sequence number of the last message whose records have their current keys, or None if the job is done."""
-    row = await tx.row("rekeying.passed")
-    return None if row is None else int(row["passed_seq"])
-
-
 async def has_former_names(tx: Transaction) -> bool:
     """Return whether records may still be stored under the keys that release 0.1.0 computed from their names."""
     return await tx.row("rekeying.has_former_names") is not None

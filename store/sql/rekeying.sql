@@ -1,7 +1,3 @@
--- name: passed
--- The last message whose records have their present keys. Returns no row if all have.
-SELECT passed_seq FROM projections WHERE name = 'patient_keys' AND rebuild_to IS NOT NULL
-
 -- name: has_former_names
 -- Returns a row if records may stand under the keys of release 0.1.0.
 SELECT name FROM projections WHERE name = 'patient_keys' AND numbers = ''
