@@ -50,7 +50,7 @@ async def load_by_patient_keys(
 ) -> Sequence[Row]:
     """Return the rows of the active, indexed records under these patient keys that were filled in a period, oldest first.
 
-    If there are more than ``limit``, any of them may be missing.
+    If there are more than ``limit``, the oldest are left out.
     """
     rows = await tx.rows(
         "fills.of_keys",

@@ -4,16 +4,18 @@ SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on,
 FROM json_each(:keys) AS k CROSS JOIN record_months AS m CROSS JOIN patient_records AS r CROSS JOIN dispensations AS d
 WHERE m.month >= :from_month AND m.month <= :to_month AND r.month = m.month AND r.patient_key = k.value
     AND r.filled_on >= :from_on AND r.filled_on <= :to_on AND {d.fill_key = r.fill_key} AND d.state = 'active'
-LIMIT :limit
+ORDER BY r.filled_on DESC LIMIT :limit
 
 -- name: of_keys postgres
+-- The index entries are sorted first, so that no record past the limit is read.
 SELECT {d.fill}, d.payment_type, d.original, d.state, d.revision, d.received_on, d.said_at, {d.began_as_new}
-FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
-CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE patient_key || '' = k.value
-    AND month + 0 >= :from_month AND month + 0 <= :to_month AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
+FROM (SELECT r.* FROM jsonb_array_elements_text(CAST(:keys AS jsonb)) AS k(value)
+    CROSS JOIN LATERAL (SELECT * FROM patient_records WHERE patient_key || '' = k.value
+        AND month + 0 >= :from_month AND month + 0 <= :to_month AND filled_on >= :from_on AND filled_on <= :to_on OFFSET 0) AS r
+    ORDER BY r.filled_on DESC) AS r
 CROSS JOIN LATERAL (SELECT * FROM dispensations AS d WHERE {d.fill_key = r.fill_key} OFFSET 0) AS d
 WHERE d.state = 'active'
-LIMIT :limit
+ORDER BY r.filled_on DESC LIMIT :limit
 
 -- name: newest sqlite
 -- The newest active record of each written form under some patient keys. SQLite takes all columns from the row with the maximum.

@@ -11,7 +11,7 @@ from messages.account import AccountDeactivated
 from messages.history import HistoryActivityRequested
 from messages.patient import PatientMerged, PatientMergeDeclined, PatientMixReported
 from messages.review import ReviewRecorded
-from store.history.fills import load_all_by_patient_keys
+from store.history.fills import load_all_by_patient_keys, load_by_patient_keys
 from store.reviews import treatments
 from tests.conformance.reviews.duties import ANN, BETH, COLLEAGUE, DAY, DEA, ROBIN, START, Story, on
 from tests.helpers.databases import change, rows
@@ -415,3 +415,12 @@ async def test_a_patients_fills_come_in_the_same_order_however_they_arrived(stor
     (keys,) = await rows(story.store, "SELECT DISTINCT patient_key FROM patient_records")
     found = await story.store.read(lambda tx: load_all_by_patient_keys(tx, keys))
     assert [row["prescription_number"] for row in found] == ["1", "2", "3"]
+
+
+@pytest.mark.parametrize("days", [(0, 35, 70), (70, 35, 0), (35, 70, 0), (0, 1, 2)])
+async def test_a_limit_leaves_out_a_patients_oldest_fills(story, days):
+    for day in days:
+        await story.fill(day, number=str(day), reported=70)
+    (keys,) = await rows(story.store, "SELECT DISTINCT patient_key FROM patient_records")
+    found = await story.store.read(lambda tx: load_by_patient_keys(tx, keys, from_on=on(0), to_on=on(70), limit=2))
+    assert [int(row["prescription_number"]) for row in found] == sorted(days)[1:]
