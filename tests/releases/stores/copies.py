@@ -8,7 +8,8 @@
 ``format11`` from release 0.10.0 (892a4e0c), ``format12`` from release 0.11.0 (3ea96dbc),
 ``format13`` from release 0.12.0 (31ac493e), ``format14`` from release 0.13.0 (82c44cbb),
 ``format15`` from release 0.14.0 (afbb4a75), ``format16`` from release 0.15.0 (898e5f21),
-``format17`` from release 0.16.0 (3da820ba), and ``format18`` from release 0.17.0 (4f4bfb6f8).
+``format17`` from release 0.16.0 (3da820ba), ``format18`` from release 0.17.0 (4f4bfb6f8),
+and ``format19`` from release 0.18.0 (383b42e9).
 
     @pytest.mark.parametrize("name", STORES)
     async def test_something(name, empty_store_url, tmp_path):  # runs on both engines
