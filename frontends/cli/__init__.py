@@ -32,7 +32,7 @@ from collections.abc import Sequence
 
 from frontends.cli.commands import CHECKS, COMMANDS, EXITS, GROUPS
 
-_VERSION = "0.18.0"
+_VERSION = "0.19.0"
 """The version in pyproject.toml. Reading it from the package's metadata would double the time of ``--version``."""
 _GC_THRESHOLD = 50_000
 """With Python's default of 700, garbage collection during imports and at exit takes a third of a short command's time."""

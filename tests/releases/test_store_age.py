@@ -77,9 +77,9 @@ def test_a_store_that_needs_a_later_release_is_refused(where, pmp, monkeypatch):
         assert (code, "0.10.0" in error) == (78, True), command
 
 
-def test_release_0_17_refuses_the_migrated_store(where, pmp, monkeypatch):
+def test_release_0_18_refuses_the_migrated_store(where, pmp, monkeypatch):
     assert pmp("migrate")[0] == 0
-    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.17.0")
+    monkeypatch.setattr("store.engines.age.metadata.version", lambda _: "0.18.0")
     code, _, error = pmp("outbox", "list")
     assert (code, "restore the backup" in error) == (78, True)
 

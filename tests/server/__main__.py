@@ -18,7 +18,7 @@ from tests.server.later_years import move_and_go_back, move_to_postgres, rebuild
 from tests.server.machine import new_server, own_control_group
 from tests.server.procedures import Operator
 
-PREVIOUS_RELEASE = "4f4bfb6f8"  # 0.17.0
+PREVIOUS_RELEASE = "383b42e95"  # 0.18.0
 Procedures = dict[str, Callable[[], None]]
 
 
