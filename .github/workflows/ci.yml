@@ -12,11 +12,13 @@ permissions:
 
 jobs:
   test:
-    if: github.event_name != 'schedule'
     strategy:
       fail-fast: false
       matrix:
-        part: [check, short, postgres, broker, serverless]
+        # A commit gets the run without a part. The weekly run, and one that is started by hand, get all parts.
+        part: >-
+          ${{ fromJSON((github.event_name == 'push' || github.event_name == 'pull_request') && '[""]'
+          || '["check", "short", "serverless", "broker", "release", "postgres"]') }}
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
@@ -44,7 +46,7 @@ jobs:
       - if: ${{ !cancelled() && matrix.part != 'check' }}
         uses: actions/upload-artifact@v6
         with:
-          name: junit-${{ matrix.part }}
+          name: junit-${{ matrix.part || 'commit' }}
           path: build/junit
 
   # New advisories and new releases of libraries can break these without any commit.

@@ -13,7 +13,7 @@ def test_each_message_type_has_either_a_step_or_a_reason():
     assert played.isdisjoint(REASONS)
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.long
 @pytest.mark.parametrize("seed", range(1, 41))
 def test_a_story_on_sqlite(seed):

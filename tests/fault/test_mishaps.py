@@ -26,7 +26,7 @@ def rabbitmq(say):
         yield broker
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.parametrize(("mishap", "store_url"), TABLE, indirect=["store_url"])
 async def test_the_site_says_what_is_wrong_and_only_that(mishap, site, rabbitmq):
     async with AsyncExitStack() as stack:

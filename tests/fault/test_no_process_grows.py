@@ -58,7 +58,7 @@ async def count_after(site, days):
     return await census.request_census(site.folder)
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.timeout(1800)
 async def test_no_process_grows_with_the_rounds_of_its_periodic_tasks(file_site):
     site = file_site

@@ -1,7 +1,7 @@
-"""Repeat on PostgreSQL only enough of the rule tests to execute all of their SQL statements, and one eighth of the others.
+"""Repeat on PostgreSQL only enough of the rule tests to execute all of their SQL statements.
 
 Both engines run the same named statements. With ``--statements FILE``, a run records which of them each rule test executes on
-SQLite. A later run with ``--postgres-eighth`` chooses from that record, and fails if its choice has missed a statement.
+SQLite. A later run with ``--repeat=cover`` chooses from that record, and fails if its choice has missed a statement.
 A test without a record always runs, so no list has to be kept up to date.
 """
 
@@ -11,7 +11,6 @@ import re
 import sys
 from collections import Counter, defaultdict
 from functools import wraps
-from hashlib import sha256
 from pathlib import Path
 
 import pytest
@@ -33,26 +32,26 @@ _MISSED = """\
 def pytest_addoption(parser):
     parser.addoption("--statements", type=Path, metavar="FILE", help="record each rule test's SQL statements here")
     parser.addoption(
-        "--postgres-eighth",
-        choices=[*"12345678", "all"],
-        help="repeat on PostgreSQL the rule tests that cover the recorded statements, and this eighth of the others",
+        "--repeat",
+        choices=["cover", "all"],
+        help="repeat on PostgreSQL the rule tests that cover the recorded statements, or all of them",
     )
 
 
 def pytest_configure(config):
     if file := config.getoption("statements"):
         config.pluginmanager.register(_RepeatedRules(config, file))
-    elif config.getoption("postgres_eighth"):
-        raise pytest.UsageError("--postgres-eighth needs --statements.")
+    elif config.getoption("repeat"):
+        raise pytest.UsageError("--repeat needs --statements.")
 
 
 class _RepeatedRules:
     """A *use* is a statement's name, alone or with a way to execute it, such as ``tickets.one: with rows``."""
 
     def __init__(self, config, file):
-        self._file, self._eighth = file, config.getoption("postgres_eighth")
+        self._file, self._repeat = file, config.getoption("repeat")
         self._uses = defaultdict(Counter)  # of the running test, by engine
-        self._rotating = set()  # the tests that run only in their eighth
+        self._repetitions = set()  # the tests that the cover does not need
         # Each process of pytest-xdist sends these to the first one. The last two have a test for each statement's name.
         self._results = {"recorded": {}, "counts": {}, "required": {}, "executed": {}}
         patches = pytest.MonkeyPatch()
@@ -95,7 +94,7 @@ class _RepeatedRules:
     def pytest_collection_modifyitems(self, config, items):
         core_tests = [item.nodeid for item in items if _is_core_on_postgres(item)]
         yield  # Here -m deselects tests.
-        if self._eighth:
+        if self._repeat:
             record = self._read_record()
             for test in core_tests:  # They have run in `make test`.
                 self._results["executed"] |= dict.fromkeys(map(_name_statement, record.get(test, ())), test)
@@ -105,15 +104,14 @@ class _RepeatedRules:
         twins = {item.nodeid: record.get(_name_sqlite_twin(item)) for item in items if _is_repeated_rule(item)}
         uses_by_test = {test: uses for test, uses in twins.items() if _is_usable(uses)}
         covering = _choose_covering(uses_by_test)
-        self._rotating = uses_by_test.keys() - covering
-        left_out = {test for test in self._rotating if self._eighth not in ("all", _find_eighth(test))}
+        self._repetitions = uses_by_test.keys() - covering
+        left_out = self._repetitions if self._repeat == "cover" else set()
         config.hook.pytest_deselected(items=[item for item in items if item.nodeid in left_out])
         items[:] = [item for item in items if item.nodeid not in left_out]
         self._results["required"] = {_name_statement(use): test for test in covering for use in uses_by_test[test]}
         self._results["counts"] = {
             "cover the statements": len(covering),
             "have no usable record": len(twins) - len(uses_by_test),
-            "take their turn": len(self._rotating) - len(left_out),
             "are left out": len(left_out),
         }
 
@@ -125,9 +123,9 @@ class _RepeatedRules:
             self._results["recorded"][item.nodeid] = dict(self._uses["sqlite"])
         elif _is_core_on_postgres(item):
             self._results["recorded"][item.nodeid] = dict(self._uses["postgres"])
-        if self._eighth and item.get_closest_marker("postgres_only"):
-            # A rotating test may execute a statement that only PostgreSQL needs, which the record cannot show.
-            group = "required" if item.nodeid in self._rotating else "executed"
+        if self._repeat and item.get_closest_marker("postgres_only"):
+            # A repetition may execute a statement that only PostgreSQL needs, which the record cannot show.
+            group = "required" if item.nodeid in self._repetitions else "executed"
             self._results[group] |= dict.fromkeys(map(_name_statement, self._uses["postgres"]), item.nodeid)
         return result
 
@@ -219,7 +217,3 @@ def _choose_covering(uses_by_test):
         else:
             heapq.heappush(ranks, rank(test))
     return covering
-
-
-def _find_eighth(test):
-    return str(sha256(test.encode()).digest()[0] % 8 + 1)

@@ -8,7 +8,7 @@ from xml.etree import ElementTree
 
 import pytest
 
-pytestmark = [pytest.mark.long, pytest.mark.rotating]
+pytestmark = [pytest.mark.long, pytest.mark.release]
 
 ROOT = Path(__file__).parents[2]
 RULES = "conformance/rules/test_rules"
@@ -106,11 +106,9 @@ class Suite:
     def record(self, *options):
         assert self._run("-m", "core or not postgres_only", *options) == 0, self.output
 
-    def repeat(self, eighth, *options, exit_code=0):
+    def repeat(self, which, *options, exit_code=0):
         """Return the names of the tests that ran on PostgreSQL."""
-        assert self._run("-m", "postgres_only and not core", f"--postgres-eighth={eighth}", *options) == exit_code, (
-            self.output
-        )
+        assert self._run("-m", "postgres_only and not core", f"--repeat={which}", *options) == exit_code, self.output
         return {case.get("name") for case in ElementTree.parse(self._folder / "results.xml").iter("testcase")}
 
     def _run(self, *options):
@@ -140,7 +138,7 @@ def name_cases(*names):
     return {f"test_{name}[postgres]" for name in names}
 
 
-def test_each_rule_runs_either_always_or_in_exactly_one_eighth(suite):
+def test_the_cover_leaves_out_only_the_rules_that_add_no_statement(suite):
     suite.write(RULES, COMMON + SPECIAL)
     elsewhere = {
         "plan": "conformance/test_plans",
@@ -151,44 +149,37 @@ def test_each_rule_runs_either_always_or_in_exactly_one_eighth(suite):
         suite.write(file, f"def test_{name}(count): count('accounts')")
     suite.record()
 
-    eighths = [suite.repeat(eighth) for eighth in range(1, 9)]
-
     always = name_cases("covers_two", "finds_one_row", "builds_sql", "works_in_another_process")
     always |= name_cases("an_upgrade", "race", "one_engine", *elsewhere)
     always |= {"test_inserts[postgres-2]", "test_inserts[postgres-50]"}
-    assert set.intersection(*eighths) == always
-    rotating = name_cases("covers_two_slowly", "finds_no_row")
-    rotating |= {"test_inserts[postgres-1]", "test_inserts[postgres-49]"}
-    rotating |= {f"test_common[postgres-{case}]" for case in range(24)}
-    assert sorted(name for eighth in eighths for name in eighth - always) == sorted(rotating)
-    left_out = len(rotating - eighths[-1])
-    assert (
-        f"4 cover the statements, 3 have no usable record, {28 - left_out} take their turn, {left_out} are left out."
-        in suite.output
-    )
-    assert suite.repeat("all") == always | rotating
+    assert suite.repeat("cover") == always
+    repetitions = name_cases("covers_two_slowly", "finds_no_row")
+    repetitions |= {"test_inserts[postgres-1]", "test_inserts[postgres-49]"}
+    repetitions |= {f"test_common[postgres-{case}]" for case in range(24)}
+    assert "4 cover the statements, 3 have no usable record, 28 are left out." in suite.output
+    assert suite.repeat("all") == always | repetitions
 
 
 def test_a_moved_test_runs_until_it_is_recorded_again(suite, tmp_path):
     suite.write(RULES, COMMON)
     suite.record()
     (tmp_path / "tests/conformance/rules").rename(tmp_path / "tests/conformance/moved")
-    assert len(suite.repeat(1)) == 24
+    assert len(suite.repeat("cover")) == 24
     suite.record()
-    assert len(suite.repeat(1)) < 12
+    assert len(suite.repeat("cover")) == 1
 
 
 def test_a_later_record_adds_to_an_earlier_one(suite):
     suite.write(RULES, COMMON)
     suite.record("-k", "1")
     suite.record("-k", "not 1")
-    suite.repeat(1)
+    suite.repeat("cover")
     assert "1 cover the statements, 0 have no usable record" in suite.output
 
 
 @pytest.mark.parametrize(("engine", "mark"), [("sqlite", "core"), ("postgres", "long")])
 def test_a_statement_of_one_engine_fails_the_run_until_a_test_of_the_store_has_it(suite, engine, mark):
-    """On SQLite, it stands for a record that promises too much. On PostgreSQL, it would run in only one of eight commits."""
+    """On SQLite, it stands for a record that promises too much. On PostgreSQL, it would run only before a release."""
     processes = ("--numprocesses=2", "--dist=loadfile")
     suite.write(RULES, COMMON + ONE_ENGINE.format(engine=engine))
     suite.record(*processes)

@@ -123,7 +123,7 @@ def run(project: Path, *command: str) -> str:
     return result.stdout
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 def test_the_tutorial_gives_a_working_message_and_reminder_with_complete_declarations(tmp_path):
     for path in committed():
         copy = tmp_path / path.relative_to(ROOT)

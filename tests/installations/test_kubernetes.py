@@ -165,7 +165,7 @@ def check_optional_servers(stack, cluster, amqp_url, public_key):
     assert [portal.stop(), sftp.stop()] == [0, 0]
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.tool
 def test_the_manifests_run_a_site_with_two_workers_and_a_journal(rabbitmq, amqp_url, postgres, tmp_path):
     cluster, mail_folder, zone = Cluster(tmp_path), tmp_path / "mail", find_zone_at_noon()

@@ -49,7 +49,7 @@ def test_only_packages_whose_every_release_matters_have_no_upper_bound():
     assert unbounded == {"argon2-cffi", "cryptography", "tzdata"}
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 def test_four_families_of_messages_lead_to_their_emails_and_both_reminders_are_sent(tmp_path):
     """The site starts its own broker. The user's cache is the checkout's, so that RabbitMQ is not downloaded again."""

@@ -42,7 +42,7 @@ async def open_account(store_file):
         await add_test_account(store, factory.now())
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 def test_the_guide_leads_to_a_first_history(rabbitmq, amqp_url, tmp_path):
     """Only places and names differ from a server: other tests use this broker too, and the user stays the same."""
     data, desk, tools = (tmp_path / name for name in ("data", "desk", "tools"))

@@ -154,7 +154,7 @@ async def test_the_samples_register_and_approve_a_pharmacist(local_site: LocalSi
     local_site.wait_for_mail("registration.approved", "robin@example.org")
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 def test_the_example_for_a_portals_ci_runs_beside_another_site_and_in_its_shell(local_site, tmp_path):
     shutil.copy(ROOT / "examples/test_portal.py", tmp_path)
@@ -166,7 +166,7 @@ def test_the_example_for_a_portals_ci_runs_beside_another_site_and_in_its_shell(
     assert not (tmp_path / "run/pmp0/.local/env").exists(), "a site deletes this file when it stops"
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 @pytest.mark.parametrize("own_choice", [{}, {"PMP_AMQP_URL": "amqp://127.0.0.1/mine", "PMP_STORE": "mine.db"}])
 def test_a_new_site_inherits_only_the_users_own_settings(local_site, own_choice):

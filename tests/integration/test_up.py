@@ -52,7 +52,7 @@ def measured_queues(addresses):
         return set(re.findall(r'pmp_queue_messages\{queue="(.+?)"', connection.getresponse().read().decode()))
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path) -> None:
     """A gzipped file is taken, status and doctor answer, and nothing that was started outlives Ctrl-C.
@@ -105,7 +105,7 @@ def test_an_operator_works_beside_it_ends_it_and_starts_it_again(tmp_path: Path)
     assert_nothing_runs(tmp_path)
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 def test_a_terminal_shows_the_summary_without_routine_log_lines(tmp_path):
     """The file is stored by the child process, which must be as quiet as its parent."""

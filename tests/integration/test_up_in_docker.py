@@ -10,7 +10,7 @@ from tests.helpers.docker_engine import docker_engine, host_port
 from tests.integration.local_site import END_SECONDS, SAMPLE, pmp, running
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 def test_a_file_is_accepted_and_only_the_volume_stays(tmp_path, monkeypatch):
     def rabbitmq(request):

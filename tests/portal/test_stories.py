@@ -17,7 +17,6 @@ pytestmark = [
     pytest.mark.server,
     pytest.mark.tool,
     pytest.mark.concurrent,
-    pytest.mark.rotating,
     pytest.mark.asyncio(loop_scope="module"),  # Playwright's objects belong to one loop
 ]
 

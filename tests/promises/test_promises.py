@@ -29,7 +29,7 @@ async def world(tmp_path):
         yield opened
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.parametrize("first", range(4))
 async def test_no_story_breaks_a_promise(world, first):
     for seed in SEEDS[first::4]:

@@ -18,13 +18,13 @@ SERVICES = [
 CLIENTS = ["journal_publisher", "client", "postgres_store", "sqlite_store"]
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.parametrize("component", CONSUMERS + SERVICES + CLIENTS)
 async def test_a_canceled_component_ends(site, component):
     await run_enumeration(site, "turns", component, "cancel")
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.parametrize("component", ["reader", "slow_reader"])
 async def test_a_stopped_reader_ends(site, component):
     """It cancels its own tasks, wherever they are."""

@@ -20,7 +20,7 @@ def shrink(command):
     return [*re.sub(r"--short|--(rounds|growth-rows|switching-fills) \d+", "", command).split(), "--quick"]
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 @pytest.mark.server
 @pytest.mark.parametrize("command", COMMANDS)
 def test_a_published_benchmark_prints_its_figures(command):

@@ -27,7 +27,7 @@ def count_retained_objects(handle):
     return counts[1] - counts[0]
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 def test_a_worker_forgets_the_message_types_that_senders_make_up():
     vault = Vault({})
 
@@ -37,7 +37,7 @@ def test_a_worker_forgets_the_message_types_that_senders_make_up():
     assert count_retained_objects(receive) < 1_000
 
 
-@pytest.mark.rotating
+@pytest.mark.release
 def test_the_relay_forgets_refused_emails_that_are_never_accepted():
     refusals, created_at = Refusals(), datetime(2026, 3, 2, tzinfo=UTC)
 
