@@ -17,15 +17,16 @@ from handlers.reviews.supply_records import load_alert_supplies, may_count
 from handlers.reviews.treatments import add_days
 from store.contract import Transaction
 from store.dispensing import number_holders
-from store.dispensing.drugs import load_by_ndc
+from store.dispensing.drugs import Drug, load_by_ndc
 from store.reviews.treatments import PatientRecord, load_patient_records
 
 type _Records = Collection[tuple[str, PatientRecord]]
 """Records, each with its patient."""
+type _Drugs = Mapping[str, Drug]
 
 
 async def select_at_risk(
-    tx: Transaction, records: _Records, since: Mapping[str, str], policy: Policy, *, reads_doses: bool = False
+    tx: Transaction, records: _Records, since: Mapping[str, str], policy: Policy, drugs: _Drugs, *, reads_doses: bool
 ) -> set[str]:
     """Return the patients who may reach a threshold from their day in ``since`` on.
 
@@ -35,7 +36,7 @@ async def select_at_risk(
     recent = [
         (patient, record) for patient, record in records if may_count(record, since[patient], policy.alert_window_days)
     ]
-    by_class = await _group_by_drug_class(tx, recent)
+    by_class = _group_by_drug_class(recent, drugs)
     with_opioid = {patient for patient, _ in by_class["opioid"]}
     at_risk = set()
     for rule in list_enabled_rules(policy):
@@ -54,16 +55,11 @@ async def select_at_risk(
     return at_risk
 
 
-async def _group_by_drug_class(tx: Transaction, records: _Records) -> Mapping[str, _Records]:
-    products = {record.product_id for _, record in records}
-    drugs = await load_by_ndc(tx, {ndc for product in products for ndc in product.split()}) or {}
-    classes = {
-        product: {complete_drug(drugs[ndc]).drug_class for ndc in product.split() if ndc in drugs}
-        for product in products
-    }
+def _group_by_drug_class(records: _Records, drugs: _Drugs) -> Mapping[str, _Records]:
+    class_by_ndc = {ndc: complete_drug(drug).drug_class for ndc, drug in drugs.items()}
     by_class = defaultdict(list)
     for patient, record in records:
-        for drug_class in classes[record.product_id]:
+        for drug_class in {class_by_ndc[ndc] for ndc in record.products if ndc in drugs}:
             by_class[drug_class].append((patient, record))
     return by_class
 
@@ -79,7 +75,8 @@ async def _drop_used_up(tx: Transaction, opioids: _Records, since: Mapping[str, 
     irregular = [
         (key, record) for key, record in records if may_save_more_days(record.days_supply, record.partial_fill)
     ]
-    unlimited = {key for key, _ in (await _group_by_drug_class(tx, irregular))["opioid"]} if irregular else ()
+    drugs = await load_by_ndc(tx, {ndc for _, record in irregular for ndc in record.products}) if irregular else {}
+    unlimited = {key for key, _ in _group_by_drug_class(irregular, drugs or {})["opioid"]}
     return [(key, record) for key, record in opioids if key in unlimited or record not in used_up]
 
 

@@ -10,7 +10,7 @@ from handlers.program.policy import Policy
 from handlers.reviews import projection, threshold_crossings
 from handlers.reviews.at_risk import select_at_risk
 from handlers.reviews.clinical_alerts import Rule
-from store.dispensing.drugs import Composition
+from store.dispensing.drugs import Composition, load_by_ndc
 from store.reviews.treatments import load_patient_records
 from tests.conformance.reviews.duties import COLLEAGUE, DAY, DEA, START, Story, on
 from tests.helpers.databases import change, rows, sqlite_store
@@ -80,7 +80,7 @@ async def live(path, rule, seed):
 async def test_a_random_history_is_the_same_without_the_shortcut(tmp_path, monkeypatch, rule, seed):
     with_shortcut = await live(tmp_path / "short.db", rule, seed)
 
-    async def select_everybody(_tx, _records, since, _policy, **_options):
+    async def select_everybody(_tx, _records, since, _policy, _drugs, **_options):
         return set(since)
 
     for module in (projection, threshold_crossings):
@@ -136,7 +136,8 @@ async def test_an_opioid_is_a_risk_while_it_may_be_used_in_a_high_dose_or_with_a
     ((key,),) = await rows(store, "SELECT DISTINCT patient_key FROM patient_records")
     records = [(key, one) for one in await store.read(lambda tx: load_patient_records(tx, {key: 0}))]
     since = {key: on(day).isoformat()}
-    selected = await store.read(lambda tx: select_at_risk(tx, records, since, policy, reads_doses=True))
+    drugs = await store.read(lambda tx: load_by_ndc(tx, [one.product_id for _, one in records]))
+    selected = await store.read(lambda tx: select_at_risk(tx, records, since, policy, drugs, reads_doses=True))
     assert (len(records), bool(selected)) == (len(fills), is_at_risk)
 
 
