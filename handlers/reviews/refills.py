@@ -126,6 +126,8 @@ class _Link:
     """The lowest daily amount earlier in the chain."""
     is_followed: bool = False
     """Whether a later fill has been placed after this supply."""
+    previous_part: _Link | None = None
+    """The part of the same fill that this one follows."""
 
 
 @dataclass(slots=True)
@@ -303,13 +305,30 @@ def _append_to_chain(earlier: _Link, link: _Link, gained_days: int) -> None:
     earlier.is_followed = True
     link.gained_days = min(gained_days, days_left)
     link.lowest_mg = min(earlier.lowest_mg, earlier.daily_mg)
-    if _are_parts_of_one_fill(previous, fill):  # The report must not show the next part as an early refill.
-        link.supply = fill.placed(starts_on=previous.ends_on + DAY, days_early=None, days_cut=0)
+    if _are_parts_of_one_fill(previous, fill):
+        link.previous_part = earlier if days_left <= STRICT_DAYS_MAX else None  # This bounds the recursion.
+        _place_part(earlier, link)
     elif link.daily_mg > earlier.daily_mg and _is_ending(previous, fill) and previous.starts_on < fill.received_on:
         earlier.supply = _end_early(previous, days_left)
         link.supply = _place_higher_dose(previous, fill, days_left)
     else:
         link.supply = _place_deferred(previous, fill, days_left)
+
+
+def _place_part(earlier: _Link, link: _Link) -> None:
+    """Place a part of a fill after the previous one, never as an early refill. A higher dose starts at once."""
+    previous, part = earlier.supply, link.supply
+    # Rounding may have moved the days of each by less than one.
+    days, previous_days = part.days_supply, previous.days_supply
+    if part.daily_mg * days * (previous_days - 1) > previous.daily_mg * previous_days * (days + 1):
+        if previous.starts_on < part.received_on:
+            earlier.supply = _end_early(previous, _days_left(previous, part.received_on))
+        else:  # The lower dose has not begun, so the two change places.
+            earlier.supply, part = part.placed(previous.starts_on, days_early=None, days_cut=0), previous
+            earlier.daily_mg, link.daily_mg = link.daily_mg, earlier.daily_mg
+            if earlier.previous_part:
+                _place_part(earlier.previous_part, earlier)
+    link.supply = part.placed(starts_on=earlier.supply.ends_on + DAY, days_early=None, days_cut=0)
 
 
 def _end_early(supply: Supply, days: int) -> Supply:

@@ -128,3 +128,22 @@ async def test_the_rest_of_a_partial_fill_is_not_early(clinic):
     report = await clinic.report()
     assert [fill.days_early for fill in report.fills] == [None, None]
     assert report.summary.active_mme == 2 * 20 * 1.5
+
+
+@pytest.mark.parametrize(
+    ("parts", "highest", "active"),
+    [
+        pytest.param([(18, 28, -5), (150, 25, -2)], 90, 90, id="the first states all days"),
+        pytest.param([(18, 28, 0), (150, 25, 0)], 90, 90, id="on one day"),
+        pytest.param([(30, 28, -8), (12, 23, -3), (126, 21, -1)], 90, 90, id="after a part that waits"),
+        pytest.param([(18, 28, -9), (30, 5, -6)], 90, 0, id="the higher dose is not stretched"),
+        pytest.param([(10, 3, -1), (108, 27, 0)], 50, 50, id="rounded days"),
+    ],
+)
+async def test_a_part_with_a_higher_dose_starts_at_once(clinic, parts, highest, active):
+    """Six tablets of 10 mg a day are 90 MME, and ten tablets in three days are 50."""
+    for number, part in enumerate(parts, start=1):
+        await clinic.fill(p.OXYCODONE_10, *part, prescription_number=f"P{clinic.no}", partial_fill=number)
+    report = await clinic.report()
+    assert (assessed(report, MME)[1], report.summary.active_mme) == (highest, active)
+    assert (cautions(report), {fill.days_early for fill in report.fills}) == (set(), {None})
