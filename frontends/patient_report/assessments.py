@@ -20,7 +20,7 @@ def describe_not_reached(report: HistoryReport) -> list[str]:
     sentences = [
         _describe_upper_bound(assessment, report, report.thresholds)
         for assessment in reversed(report.assessments or ())
-        if assessment.result == "not_reached" and assessment.is_complete
+        if assessment.result == "not_reached"
     ]
     if sentences and any(map(may_be_animal, report.fills)):
         sentences.append("This leaves out what may be an animal's, which would not reach these thresholds either.")
@@ -31,12 +31,10 @@ def describe_undetermined(report: HistoryReport) -> list[str]:
     """Return a sentence for each indicator that could not be determined."""
     if report.thresholds is None:
         return []
-    sentences = []
-    for assessment in reversed(report.assessments or ()):
-        is_uncertain = assessment.result == "cannot_tell" or not assessment.is_complete
-        if is_uncertain and assessment.result != "reached":
-            sentences.append(_describe_lower_bound(assessment, report.thresholds))
-    return sentences
+    undetermined = (
+        assessment for assessment in reversed(report.assessments or ()) if assessment.result == "cannot_tell"
+    )
+    return [_describe_lower_bound(assessment, report.thresholds) for assessment in undetermined]
 
 
 def describe_provider_threshold(thresholds: Thresholds) -> str:

@@ -79,5 +79,5 @@ def describe_assessment(assessment: RuleAssessment) -> Assessment:
         result=assessment.result,
         highest=assessment.highest,
         pharmacies=pharmacies,
-        is_complete=assessment.is_complete,
+        is_complete=assessment.is_complete and not assessment.may_be_higher,
     )
