@@ -51,6 +51,39 @@ async def test_a_veterinarians_fill_gives_the_owner_no_definite_dose(
     assert not says(report, rf"\b{(own_tablets + animals_tablets) * 15} MME")
 
 
+@pytest.mark.parametrize(("on", "is_complete"), [(-2, False), (-60, True)])
+async def test_the_highest_dose_is_incomplete_if_a_fill_that_is_set_aside_would_raise_it(clinic, on, is_complete):
+    await clinic.fill(p.OXYCODONE_10, 60, 30, -5)
+    await fill_for_veterinarian(clinic, p.OXYCODONE_10, 15, 15, on)
+    report = await clinic.report()
+    assert [(one.result, one.is_complete) for one in report.assessments if one.rule == MME] == [
+        ("not_reached", is_complete)
+    ]
+    assert says(report, "would not reach these thresholds either")
+
+
+@pytest.mark.parametrize("has_account", [False, True])
+async def test_a_physicians_account_overrules_an_animals_name(clinic, has_account):
+    """Eight tablets a day are 8 x 10 mg x 1.5 = 120 MME."""
+    if has_account:
+        await open_account(clinic.office.store, f"colleague{clinic.no}", role=PRESCRIBER, dea=clinic._dea(1))
+    await clinic.fill(p.OXYCODONE_10, 240, 30, -5, prescriber=1, patient={"species": "01", "animal_name": "HOSPICE"})
+    report = await clinic.report()
+    expected = (("reached", 120), set()) if has_account else (("cannot_tell", 0), {"possible_animal"})
+    assert (assessed(report, MME), cautions(report)) == expected
+
+
+@pytest.mark.parametrize("prescriber", [1, 2], ids=["own", "another's"])
+async def test_a_veterinarian_learns_only_of_their_own_fills_without_a_species(clinic, prescriber):
+    account = f"colleague{clinic.no}"
+    await open_account(clinic.office.store, account, role="Veterinarian", dea=clinic._dea(1))
+    await clinic.fill(p.CLONAZEPAM_1, 30, 30, -2, prescriber=prescriber)
+    owner = (clinic.patient[name] for name in ("first_name", "last_name", "date_of_birth"))
+    answer = await clinic.office.ask(account, *owner)
+    is_own = prescriber == 1
+    assert (answer.outcome, bool(answer.cautions), "Try searching" not in answer.text) == ("no-data", is_own, is_own)
+
+
 async def test_a_veterinarians_fill_gives_the_owner_no_definite_overlap(clinic):
     await clinic.fill(p.OXYCODONE_10, 30, 30, -5)
     await fill_for_veterinarian(clinic, p.CLONAZEPAM_1, 30, 30, -2)

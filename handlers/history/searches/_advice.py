@@ -33,6 +33,10 @@ PRESUMED_ANIMAL_ADVICE: Final = (
     "They may belong to this patient. "
     "To view them, search for an animal patient."
 )
+PRESUMED_HUMAN_ADVICE: Final = (
+    "Fills that you prescribed or dispensed under this name and date of birth were not reported as an animal's, "
+    "so they cannot be shown. If they were for an animal, ask whoever dispensed them to correct the species."
+)
 _ROUTINE_ADVICE: Final = frozenset(
     {
         _CHOOSE,
