@@ -5,6 +5,7 @@ error), "similar", "initial", or "other" (different). The empty level means that
 Katherine and Kathrine are a "slip", and Robert and Bob are a "nickname". ``model.py`` gives each level a weight.
 """
 
+import re
 from collections.abc import Sequence
 from dataclasses import dataclass
 from functools import cache, lru_cache
@@ -63,6 +64,8 @@ def compare_name(name: PreparedName, other: PreparedName) -> str:
         return "equal"
     if text in _PLACEHOLDER_NAMES or other_text in _PLACEHOLDER_NAMES:
         return ""
+    if ("?" in text or "?" in other_text) and (level := _compare_garbled(text, other_text)):
+        return level
     has_double_name = len(name.words) + len(other.words) > 2
     if has_double_name and any(len(word) > 1 and word in other.words for word in name.words):
         return "word"
@@ -70,6 +73,19 @@ def compare_name(name: PreparedName, other: PreparedName) -> str:
     if text[0] != other_text[0] and (name.letters ^ other.letters).bit_count() > 4:
         return "other"
     return _compare_spelling(text, other_text)
+
+
+def _compare_garbled(text: str, other: str) -> str:
+    """Return the level of two names if only question marks make them differ, and otherwise an empty one."""
+    if text.replace("?", "") == other.replace("?", "") != "":  # In O?Brien, it replaces no letter.
+        return "equal"
+    return "slip" if _may_be_garbled_from(text, other) or _may_be_garbled_from(other, text) else ""
+
+
+def _may_be_garbled_from(text: str, other: str) -> bool:
+    """Return whether question marks may replace the other name's letters. A letter may have become one for each byte."""
+    pattern = re.sub(r"\?+|[^?]+", lambda run: f".{{1,{len(run[0])}}}" if "?" in run[0] else re.escape(run[0]), text)
+    return bool(text.strip("?") and re.fullmatch(pattern, other))
 
 
 def _compare_spelling(text: str, other: str) -> str:

@@ -80,6 +80,14 @@ def name_words(text: str) -> tuple[str, ...]:
     return main_words(repair_encoding(text))
 
 
+def compared_words(text: str) -> tuple[str, ...]:
+    """Return the words of a name like ``name_words``, but keep each question mark, which replaces a letter in Tr?n."""
+    if "?" not in text:
+        return name_words(text)
+    # The glottal stop counts as a letter, so it splits no word.
+    return tuple(word.replace("ʔ", "?") for word in name_words(repair_encoding(text).replace("?", "ʔ")))
+
+
 @lru_cache(maxsize=16_384)  # the same names again and again
 def main_words(text: str) -> tuple[str, ...]:
     """Return the words of a name like ``name_words``, but repair nothing."""

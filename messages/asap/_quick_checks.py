@@ -87,7 +87,8 @@ class QuickChecks:
             # R27: the name is real, and has no accent that could be garbled.
             and not may_be_placeholder(pat[PAT_LAST_NAME])
             and not may_be_placeholder(pat[PAT_FIRST_NAME])
-            and (pat[PAT_LAST_NAME] + pat[PAT_FIRST_NAME] + pat[PAT_MIDDLE_NAME]).isascii()
+            and (names := pat[PAT_LAST_NAME] + pat[PAT_FIRST_NAME] + pat[PAT_MIDDLE_NAME]).isascii()
+            and "?" not in names
         )
 
     def accepts_dispensation(self, pat: Sequence[str], dsp: Sequence[str]) -> bool:
@@ -129,7 +130,8 @@ class QuickChecks:
             # R27: the name is real, and has no accent that could be garbled.
             and not may_be_placeholder(pre[PRE_LAST_NAME])
             and not may_be_placeholder(pre[PRE_FIRST_NAME])
-            and (pre[PRE_LAST_NAME] + pre[PRE_FIRST_NAME]).isascii()
+            and (names := pre[PRE_LAST_NAME] + pre[PRE_FIRST_NAME]).isascii()
+            and "?" not in names
         )
 
     def accepts_additional(self, air: Sequence[str]) -> bool:

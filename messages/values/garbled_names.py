@@ -33,6 +33,8 @@ _WRONG_LETTER: Final = re.compile(
 
 def is_garbled(name: str) -> bool:
     """Return whether a name has a symbol or an impossible capital in place of an accented letter, as in Mu¤oz or JosŽ."""
+    if "?" in name and any(map(str.isalpha, name)):  # Software writes it for a letter that it cannot save.
+        return True
     if name.isascii():
         return False
     characters = _ORDINARY_PUNCTUATION.sub("", name)

@@ -39,6 +39,12 @@ def test_a_garbled_name_is_accepted_with_a_warning(field):
     assert "encoding" in faults[0].message
 
 
+@pytest.mark.parametrize("field", ["PAT07", "PAT08", "PAT09", "PRE05", "PRE06"])
+@pytest.mark.parametrize("name", ["Tr?n", "??c", "JOS?"])
+def test_a_question_mark_for_a_letter_gets_the_warning(field, name):
+    assert fault_keys(check(file_of(record({field: name}))).faults) == {("R27", "warning", field)}
+
+
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-16", "cp1252"])
 @pytest.mark.parametrize(("separator", "terminator"), ["*~", "*§", "\x1d\x1c"])
 def test_an_accent_does_not_combine_with_the_terminator_after_it(separator, terminator, encoding):
