@@ -109,14 +109,14 @@ class PatientSplit(FromAdministrator):
 class PatientToldApart(FromAdministrator):
     """Splits a patient record shared by two people with the same name and date of birth. Administrators only.
 
-    The two patients are then distinguished by ZIP code or, if they share a ZIP code, by middle name and ID number. To reverse
-    the split, send ``patient.rejoined``.
+    The patients are then distinguished by ZIP code, middle name and ID number, or else by street. To divide one of them
+    by street, send that patient's ID. To reverse all of it, send ``patient.rejoined``.
     """
 
-    refusals = codes("merged", "told_apart")
+    refusals = codes("merged", "not_told_apart", "told_apart")
     returns = SeparatePatients
 
-    patient_id: PatientKey
+    patient_id: PatientId
 
 
 class PatientRejoined(FromAdministrator):
@@ -176,7 +176,8 @@ class PatientMergeUndone(FromAdministrator):
 class PatientMixReported(Message):
     """Reports a potential patient mix-up, in which a patient report appears to include two different people.
 
-    Administrators are notified in their daily email. ``text`` is saved, but is never included in emails.
+    An administrator can also name an investigator's request. Administrators are notified in their daily email.
+    ``text`` is saved, but is never included in emails.
     """
 
     about = "request_id"

@@ -2,6 +2,7 @@
 
 Administrators merge the patient keys of one person (``patient.merged``), and can undo that (``patient.split``). They also
 separate people who share a key (``patient.told_apart``): by ZIP code, and within one ZIP code by middle name and identity number.
+If one of the resulting IDs still covers two people, they separate that ID, which divides it by street.
 
 So a record leads to its patient in two steps. For example, two John Smiths with the key K were separated, and the second one
 was then merged with Jon Smith, whose key is J::
@@ -15,6 +16,7 @@ was then merged with Jon Smith, whose key is J::
 from collections import defaultdict
 from collections.abc import Collection, Iterable, Mapping, Sequence, Set
 from dataclasses import dataclass, field
+from itertools import chain
 from typing import NamedTuple
 
 from handlers.outcomes import Refuse
@@ -45,12 +47,11 @@ async def resolve_patient(tx: Transaction, patient: NamedPatient) -> ResolvedPat
     """Return the patient that a message names. Refuse an ID that two people share."""
     key, suffix = _derive_key_and_suffix(patient)
     is_separated, patient_id = await patients.resolve(tx, key, suffix)
-    if is_separated and not suffix:
-        raise Refuse(
-            "told_apart",
-            "More than one patient shares this ID. Include the ZIP code, or use the ID of the specific patient.",
-            field="patient",
-        )
+    if is_separated:
+        patient_id, *other_ids = (await load_patient_lookup(tx, [key])).follow(key + suffix)
+        if other_ids or not suffix:
+            text = "More than one patient fits this ID or these details. Use the ID of the specific patient."
+            raise Refuse("told_apart", text, field="patient")
     return ResolvedPatient(key, suffix, patient_id)
 
 
@@ -148,6 +149,12 @@ class PatientLookup:
         successors = self._successors_by_earlier_id.get(patient_id, ())
         return len(successors) > 1 and patient_id not in successors
 
+    def follow(self, patient_id: str) -> set[str]:
+        """Return the current IDs of the patients who have the records of an ID."""
+        successors = self._successors_by_earlier_id.get(patient_id, {patient_id})
+        unmerged_ids = {patient_id} if patient_id in successors else successors
+        return {self._by_id.get(unmerged_id, unmerged_id) for unmerged_id in unmerged_ids}
+
     def reviewed_patients(self, review: Review) -> Iterable[str]:
         """Return the patients of a review. If it named only a shared key or ZIP code, these are all the people who share it."""
         reviewed_id = review.patient_key
@@ -169,14 +176,14 @@ async def load_patient_lookup(tx: Transaction, changed: Iterable[str], unread: S
     separations = await patients.load_split_keys(tx, extract_keys(changed_ids))
     separated_ids = await _load_separated_ids(tx, separations)
     people = _SeparatedPeople()
-    people.add(await _load_people(tx, _list_separated_keys(separations), unread))
+    people.add(await load_separated_people(tx, _list_separated_keys(separations), unread))
 
     patient_ids = sorted(await patients.with_current_patients(tx, changed_ids | separated_ids | people.ids))
     current_by_unmerged_id = await _follow_merges(tx, patient_ids)
 
     # The merges may have led to additional keys that were separated.
     separated_keys = _list_separated_keys(await patients.load_split_keys(tx, extract_keys(current_by_unmerged_id)))
-    people.add(await _load_people(tx, set(separated_keys) - separations.keys(), unread))
+    people.add(await load_separated_people(tx, set(separated_keys) - separations.keys(), unread))
     return PatientLookup(
         patients=patient_ids,
         _by_id=current_by_unmerged_id,
@@ -213,13 +220,23 @@ def _group_patients_by_key(keys: Iterable[str], current_by_id: Mapping[str, str]
     return {key: frozenset(patient_ids) for key, patient_ids in patients_by_key.items()}
 
 
-class _SeparatedPerson(NamedTuple):
+class SeparatedPerson(NamedTuple):
     """One of the people under a key that an administrator separated."""
 
     unmerged_id: str
     entries: Sequence[ParsedRecord]
     shares_zip_code: bool = False
     is_unclear: bool = False
+    divided_id: str = ""
+    """The ID that was divided by street to give this one, if any."""
+
+    def divide_by_street(self) -> list[SeparatedPerson]:
+        """Return a person for each street address. No division is finer, so none of them has unlinked homes."""
+        entries_by_id = defaultdict(list)
+        for entry in self.entries:
+            entries_by_id[entry.build_street_id(self.unmerged_id)].append(entry)
+        resident = self._replace(shares_zip_code=True, divided_id=self.unmerged_id)
+        return [resident._replace(unmerged_id=own_id, entries=entries) for own_id, entries in entries_by_id.items()]
 
 
 @dataclass(slots=True)
@@ -231,48 +248,57 @@ class _SeparatedPeople:
     successors_by_earlier_id: dict[str, set[str]] = field(default_factory=dict)
     unclear: set[str] = field(default_factory=set)
 
-    def add(self, people: Iterable[_SeparatedPerson]) -> None:
+    def add(self, people: Iterable[SeparatedPerson]) -> None:
         for person in people:
-            self.ids.add(person.unmerged_id)
+            self.ids.update(filter(None, (person.unmerged_id, person.divided_id)))
             if person.shares_zip_code:
                 self.namesake_id_by_fill |= {entry.record: person.unmerged_id for entry in person.entries}
             if person.is_unclear:
                 self.unclear.add(person.unmerged_id)
             for entry in person.entries:
-                for earlier_id in entry.ids:
+                for earlier_id in (*entry.ids, person.divided_id):
                     self.successors_by_earlier_id.setdefault(earlier_id, set()).add(person.unmerged_id)
 
 
-async def _load_people(tx: Transaction, keys: Collection[str], unprojected: Sequence[Row]) -> list[_SeparatedPerson]:
-    """Return the people under separated keys: one for each ZIP code, or several if their traits differ."""
+async def load_separated_people(
+    tx: Transaction, keys: Collection[str], unread: Sequence[Row] = ()
+) -> list[SeparatedPerson]:
+    """Return the people under separated keys. ``unread`` holds new records that are not indexed yet."""
     if not keys:
         return []
-    rows = (*await fills.load_all_by_patient_keys(tx, keys), *unprojected)
+    rows = (*await fills.load_all_by_patient_keys(tx, keys), *unread)
+    return await divide_records(tx, [entry for entry in parse_records(rows) if entry.key in keys])
+
+
+async def divide_records(tx: Transaction, records: Iterable[ParsedRecord]) -> list[SeparatedPerson]:
+    """Return a person for each key and ZIP code, or several if their traits differ or an administrator has divided them."""
     entries_by_zip_id: dict[str, list[ParsedRecord]] = defaultdict(list)
-    for entry in parse_records(rows):
-        if entry.key in keys:
-            entries_by_zip_id[entry.key + hash_id_suffix(entry.key, entry.zip)].append(entry)
-    people: list[_SeparatedPerson] = []
+    for entry in records:
+        entries_by_zip_id[entry.key + hash_id_suffix(entry.key, entry.zip)].append(entry)
+    people: list[SeparatedPerson] = []
     for zip_id, entries in entries_by_zip_id.items():
         if await _has_namesakes(tx, zip_id, entries):
             people += map(_build_namesake, group_by_traits(entries))
         else:
-            people.append(_SeparatedPerson(zip_id, entries))
-    return people
+            people.append(SeparatedPerson(zip_id, entries))
+    is_divided = await patients.load_split_keys(tx, (person.unmerged_id for person in people))
+    parts = (person.divide_by_street() if is_divided.get(person.unmerged_id) else [person] for person in people)
+    return list(chain.from_iterable(parts))
 
 
-def _build_namesake(group: Group) -> _SeparatedPerson:
+def _build_namesake(group: Group) -> SeparatedPerson:
     oldest = group.entries[0]
     unmerged_id = oldest.traits.build_patient_id(oldest.key, oldest.zip)
-    return _SeparatedPerson(unmerged_id, group.entries, shares_zip_code=True, is_unclear=group.is_unclear)
+    return SeparatedPerson(unmerged_id, group.entries, shares_zip_code=True, is_unclear=group.is_unclear)
 
 
 async def _has_namesakes(tx: Transaction, zip_id: str, entries: Sequence[ParsedRecord]) -> bool:
-    """Return whether the people in one ZIP code get their own IDs. An ID that an administrator has merged is not split."""
+    """Return whether the people in one ZIP code get their own IDs. An ID that was merged or divided stays as it is."""
     are_people = all(entry.traits.animal is None for entry in entries)
     if not are_people or not evidence_of_namesakes(entries):
         return False
-    return not await patients.select_merged_or_split(tx, [zip_id])
+    is_divided = await patients.load_split_keys(tx, [zip_id])
+    return not is_divided.get(zip_id) and not await patients.merged_keys(tx, zip_id)
 
 
 def _list_separated_keys(separations: Mapping[str, bool]) -> list[str]:

@@ -87,10 +87,15 @@ class ParsedRecord(NamedTuple):
 
     @property
     def ids(self) -> tuple[str, ...]:
-        """Return every ID that this record's patient may have been given: by ZIP code, by traits, by both, and by home."""
+        """Return every ID that this record's patient may have been given: by ZIP code, traits, both, home or street."""
         key = self.key
-        by_zip = key + hash_id_suffix(key, self.zip)
-        return by_zip, self.traits.build_patient_id(key), self.traits.build_patient_id(key, self.zip), self.id_by_home
+        separated_ids = key + hash_id_suffix(key, self.zip), self.traits.build_patient_id(key, self.zip)
+        street_ids = map(self.build_street_id, separated_ids)
+        return *separated_ids, self.traits.build_patient_id(key), self.id_by_home, *street_ids
+
+    def build_street_id(self, divided_id: str) -> str:
+        """Return the ID of this record's patient after an administrator has divided ``divided_id`` by street."""
+        return self.key + hash_id_suffix(self.key, self.zip, divided_id, normalize_street(self.original(_ADDRESS)))
 
     @property
     def id_by_home(self) -> str:

@@ -7,6 +7,7 @@ The projection computes these rows from the versions of the records. ``handlers/
 """
 
 from collections.abc import Collection, Iterable, Mapping, Sequence
+from datetime import datetime
 from typing import NamedTuple
 
 from store.contract import Row, Transaction
@@ -51,6 +52,11 @@ async def load_versions(tx: Transaction, prescriptions: Collection[Prescription]
     if not prescriptions:
         return ()
     return await tx.rows("corrections.versions", prescriptions=sorted(prescriptions))
+
+
+async def load_replaced(tx: Transaction, birth_dates: Collection[str], *, since: datetime) -> Sequence[Row]:
+    """Return the records with these birth dates that were revised or voided since a time, as they were before."""
+    return await tx.rows("corrections.replaced", birth_dates=sorted(birth_dates), since=since)
 
 
 async def load_by_former_keys(tx: Transaction, keys: Collection[str]) -> list[Correction]:

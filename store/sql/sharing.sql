@@ -15,8 +15,9 @@ INSERT INTO patients_told_apart (patient_key, is_apart) VALUES (:patient_key, 1)
 ON CONFLICT (patient_key) DO UPDATE SET is_apart = 1 WHERE patients_told_apart.is_apart = 0
 
 -- name: rejoin
--- The key belongs to one person again. Changes 0 rows if it does already.
-UPDATE patients_told_apart SET is_apart = 0 WHERE patient_key = :patient_key AND is_apart = 1
+-- The key belongs to one person again, also where it was divided by street. Changes 0 rows if it does already.
+UPDATE patients_told_apart SET is_apart = 0
+WHERE patient_key >= CAST(:patient_key AS TEXT) AND patient_key < CAST(:patient_key AS TEXT) || 'g' AND is_apart = 1
 
 -- name: standing
 -- The persons of a key for whom there is data. Their ids begin with the key, and 'g' comes after all hexadecimal digits.

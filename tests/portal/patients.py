@@ -16,7 +16,7 @@ def new_last_name():
 
 
 async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=None, **fields):
-    """Report a fill of 30 days for each of these days. The drug is one of the examples."""
+    """Report a fill of 30 days for each of these days, and return the records. The drug is one of the examples."""
     facts = {"first_name": first_name.upper(), "last_name": last_name.upper(), "date_of_birth": BORN_ON.isoformat()}
     prescriber = {
         "dea": doctor.form["dea_number"],
@@ -28,12 +28,15 @@ async def fills(site, doctor, first_name, last_name, days_ago=(5,), *, patient=N
         DispenserRegistered, **pharmacy, name="Elm Street Pharmacy", dispenser_kind="pharmacy",
         submitters=[site.site.publisher.user], contact_email="elm@example.org",
     )  # fmt: skip
+    bodies = []
     for days in days_ago:
         body = record(
             str(chance.randrange(10**9)), filled_on=site.today - timedelta(days=days), patient=facts | (patient or {}),
             dispenser=pharmacy, **{"product_id": "00406051201", "prescriber": prescriber} | fields,
         )  # fmt: skip
         await site.does(DispensationRecordSubmitted, **body)
+        bodies.append(body)
+    return bodies
 
 
 def asking(first_name, last_name):

@@ -122,7 +122,7 @@ async def test_mixed_up_patients_are_told_apart_and_joined_again(portal):
 
 async def test_a_report_of_mixed_up_fills_leads_to_its_user_and_can_be_reopened(portal):
     doctor, admin = await portal.person(), await administrator(portal)
-    await fills(portal, doctor, "Toby", "Quill", days_ago=(5, 40))
+    _, wrong_fill = await fills(portal, doctor, "Toby", "Quill", days_ago=(5, 40))
     user = await (await (await portal.browser(doctor)).open("/search")).press("Search", asking("Toby", "Quill"))
     await (await user.follow("Report a patient mix-up")).press("Submit", {"What did you notice?": "Not fill 2."})
     assert "not be notified of the outcome" in user.text
@@ -135,6 +135,8 @@ async def test_a_report_of_mixed_up_fills_leads_to_its_user_and_can_be_reopened(
     await admin.press("Reopen for review", WHY)
     assert "Pending review" in admin.text
     assert MIXES in await today(admin)
+    assert "Close as corrected" not in (await admin.open("/admin/patients/1")).text
+    await portal.does(DispensationRecordSubmitted, **wrong_fill | {"status": "void"})
     await (await admin.open("/admin/patients/1")).press("Close as corrected", WHY)
     assert MIXES not in await today(admin)
 

@@ -30,7 +30,7 @@ from frontends.command_support.files import APP_ID
 from frontends.patient_report.side_by_side import compare_persons
 from handlers.history.searches.proposal_descriptions import describe_proposal
 from handlers.history.searches.proposals import find_compared_ids
-from handlers.patients.keys import hash_id_suffix
+from handlers.patients.keys import hash_id_suffix, split_patient_id
 from handlers.patients.views import record_operator_view
 from handlers.program.dates import format_age
 from messages.errors import Permanent
@@ -163,6 +163,9 @@ async def merge(
         tuple[str, ...],
         Parameter(name="--zip", help="After tell-apart, a ZIP code of a patient who has moved. Specify two or more."),
     ] = (),
+    ids: Annotated[
+        tuple[str, ...], Parameter(name="--id", help="Like --zip, but with a patient ID from `pmp patients show`.")
+    ] = (),
     why: ReasonOption,
     by: Administrator,
 ) -> int:
@@ -171,18 +174,15 @@ async def merge(
     Exit code 1: the request was rejected. The output explains why.
     """
     proposal = await _load_proposal(no)
-    are_options_valid = len(zip_codes) >= 2 if proposal.is_mix else not zip_codes
+    key, _suffix = split_patient_id(proposal.patient_id)
+    chosen_ids = [*ids, *(key + hash_id_suffix(key, normalize_zip(zip_code)) for zip_code in zip_codes)]
+    are_options_valid = len(chosen_ids) >= 2 if proposal.is_mix else not chosen_ids
     if not are_options_valid:
         raise WrongUse(
-            "--zip is only used after `pmp patients tell-apart`, and must then be specified at "
-            f"least twice. See `pmp patients show {no}`."
+            "--zip and --id are only used after `pmp patients tell-apart`, and must then name at "
+            f"least two patients. See `pmp patients show {no}`."
         )
-    if zip_codes:  # Each person who was told apart has the shared ID plus a suffix that is derived from the ZIP code.
-        shared_id = proposal.patient_id
-        patient_ids = [shared_id + hash_id_suffix(shared_id, normalize_zip(zip_code)) for zip_code in zip_codes]
-    else:
-        patient_ids = [proposal.patient_id, proposal.other_id]
-    target_id, *other_ids = patient_ids
+    target_id, *other_ids = chosen_ids or [proposal.patient_id, proposal.other_id]
     fields = {"patient_id": target_id, "same_as": tuple(other_ids)}
     success_text = "Merged. To undo the merge, find its number with `pmp patients list --state merged`."
     return await _send_decision(PatientMerged, fields, why, by, success_text)
@@ -210,7 +210,7 @@ async def undo(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
 async def tell_apart(no: No, /, *, why: ReasonOption, by: Administrator) -> int:
     """Separate the records of two people who appear in the same patient report.
 
-    From then on, they are distinguished by ZIP code, middle name and ID number.
+    From then on, they are distinguished by ZIP code, middle name and ID number, or else by street.
 
     Exit code 1: the request was rejected. The output explains why.
     """
@@ -282,7 +282,8 @@ def _list_next_steps(comparison: Comparison) -> list[str]:
     if comparison.state == "merged":
         return [f"If they are different people: `pmp patients undo {number} --why … --as …`"]
     if comparison.state == "told_apart":
-        return [f"If one of them has moved: `pmp patients merge {number} --zip OLD --zip NEW --why … --as …`"]
+        ids = [f"Patient {no} has the ID {person.patient_id}." for no, person in enumerate(comparison.persons, start=1)]
+        return [*ids, f"If one of them has moved: `pmp patients merge {number} --id OLD --id NEW --why … --as …`"]
     if comparison.kind == "tell_apart":
         undo_first = [
             "This patient's records were merged. If that was a mistake: `pmp patients "

@@ -46,6 +46,11 @@ class ApprovalChoice(NamedTuple):
         """Return whether an administrator must say who is meant."""
         return bool(self.candidates) and self.only is None
 
+    @property
+    def approvable(self) -> Sequence[Match]:
+        """Return the patients of whom an approval can cover one."""
+        return [self.only] if self.only else self.candidates
+
 
 async def find_approval_choice(search: Search, request: Request) -> ApprovalChoice:
     """Search for the patient of an investigator's request."""
@@ -95,7 +100,7 @@ async def find_approved_person(context: AnyContext, search: Search, request: Req
     choice = await find_approval_choice(search, request)
     home_ids = await approvals.load_home_ids(context.tx, request.request_id)
     if not home_ids:  # Nobody fit at the approval, or it is from before release 0.18.0.
-        matches = [choice.only] if choice.only else choice.candidates
+        matches = choice.approvable
     else:
         at_home = [match for match in choice.candidates if _collect_home_ids(search.known[match.patient_id]) & home_ids]
         # Nobody is at a known home if pharmacies have corrected the address in all of the person's records.

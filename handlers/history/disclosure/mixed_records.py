@@ -12,7 +12,6 @@ from itertools import combinations
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.patients.comparison_levels import differ_by_typo
 from handlers.patients.lookup import load_patient_lookup
 from handlers.patients.model import NameVariant, ValueFrequencies, compare
 from handlers.patients.name_variants import normalize_phone
@@ -52,8 +51,7 @@ async def _describe_undecided_homes(
     groups = await _group_homes(tx, entries)
     if len(groups) <= 1:
         return set()
-    decided = {fact for mix_up in mix_ups if mix_up.state == "declined" for fact in mix_up.evidence}
-    decided_count = max((int(count) for fact in decided for count in _COUNT_IN_EVIDENCE.findall(fact)), default=1)
+    decided, decided_count = _read_decided_homes(mix_ups)
     lookup = await load_patient_lookup(tx, {entry.key for entry in entries}, [entry.row for entry in entries])
     # A merge is itself a decision about its IDs, so each of them is judged alone.
     homes_by_id = defaultdict(list)
@@ -64,6 +62,12 @@ async def _describe_undecided_homes(
         homes for homes in homes_by_id.values() if len(homes) > decided_count and any(map(decided.isdisjoint, homes))
     ]
     return {fact for homes in undecided for facts in homes for fact in facts}
+
+
+def _read_decided_homes(mix_ups: Iterable[proposals.Proposal]) -> tuple[set[str], int]:
+    """Return the evidence that administrators have dismissed, and how many homes it has counted."""
+    decided = {fact for mix_up in mix_ups if mix_up.state == "declined" for fact in mix_up.evidence}
+    return decided, max((int(count) for fact in decided for count in _COUNT_IN_EVIDENCE.findall(fact)), default=1)
 
 
 async def may_be_combined(tx: Transaction, patients: Sequence[LoadedPatient]) -> bool:
@@ -81,7 +85,7 @@ async def may_be_combined(tx: Transaction, patients: Sequence[LoadedPatient]) ->
 
 
 async def _group_homes(tx: Transaction, entries: Sequence[ParsedRecord]) -> list[list[ParsedRecord]]:
-    """Return a record of each home, in groups that no address, phone number or identity number connects."""
+    """Return a record of each home, in groups that no equal address, phone number or identity number connects."""
     records = {entry.form: entry for entry in select_distinct_records(entries) if entry.traits.animal is None}
     if len({(variant.street, variant.zip) for variant in records}) <= 1:
         return [list(records.values())]
@@ -94,29 +98,12 @@ async def _group_homes(tx: Transaction, entries: Sequence[ParsedRecord]) -> list
     await load_value_frequencies(tx, records, frequencies)
 
     def are_linked(variant: NameVariant, other: NameVariant) -> bool:
-        # The model also takes any two houses in one street, or any two PO boxes, for a confirming detail.
-        without_street = compare(variant._replace(street=""), other, frequencies)
-        return _is_same_home(variant, other) or without_street.has_confirming_detail
+        if (variant.street, variant.zip) == (other.street, other.zip):
+            return True
+        # The model would also take any two houses in one street, or any two PO boxes, for a confirming detail.
+        return compare(variant._replace(street=""), other, frequencies).has_confirming_detail
 
-    # A record without a street shows another home only by a ZIP code in which no street is known.
-    known_zip_codes = {"", *(variant.zip for variant in records if variant.street)}
-    groups = [
-        [records[variant] for variant in group if variant.street or variant.zip not in known_zip_codes]
-        for group in find_connected_components(records, are_linked)
-    ]
-    return [group for group in groups if group]
-
-
-def _is_same_home(variant: NameVariant, other: NameVariant) -> bool:
-    """Return whether two addresses are one, although one may have a typo or another spelling of the street's name."""
-    if not (variant.street and other.street):
-        return variant.street == other.street and variant.zip == other.zip
-    if variant.zip and other.zip and variant.zip != other.zip:
-        return variant.street == other.street
-    number, other_number = variant.street.split()[0], other.street.split()[0]
-    has_other_phone = bool(variant.phone and other.phone) and variant.phone != other.phone
-    is_respelled = number == other_number != "BOX" and not has_other_phone
-    return variant.street == other.street or differ_by_typo(variant.street, other.street) or is_respelled
+    return [[records[variant] for variant in group] for group in find_connected_components(records, are_linked)]
 
 
 async def _load_pharmacy_phones(tx: Transaction, numbers: Collection[str]) -> set[str]:

@@ -58,7 +58,7 @@ async def check_approval(
     """Return the warning about an investigator's pending request, for whichever patient the administrator may approve."""
     if choice.has_similar and not choice.candidates:
         return SplitWarning(_ONLY_SIMILAR_WARNING)
-    matches = [choice.only] if choice.only else choice.candidates
+    matches = choice.approvable
     if mix_ups := await find_blocking_mix_ups(context, [visible.known[match.patient_id] for match in matches]):
         return SplitWarning(_MIX_UP_WARNING, mix_ups)
     # The visible search has dropped the hidden records. They may be what links two spellings, so a new one reads them again.

@@ -16,12 +16,14 @@ from handlers.patients.names import repair_encoding
 from handlers.patients.search import Search
 from messages.history import HistoryPersonChosen
 from messages.history_report import ListedPerson
+from messages.values.typed import format_phone
 from store.history.requests import Request
 
 AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers whose report also lists other persons who may be the same patient."""
 
 _STREET: Final = "PAT12"
+_PHONE: Final = "PAT17"
 
 type Candidates = Mapping[str, ListedPerson]
 """The candidates from which the user may choose, by patient ID."""
@@ -47,10 +49,13 @@ def add_addresses(candidates: Candidates, search: Search) -> Candidates:
     """Return the candidates with what an administrator needs to pick the one whose records are released."""
     described = {}
     for patient_id, person in candidates.items():
-        newest_first = reversed(search.known[patient_id].entries)
+        newest_first = search.known[patient_id].entries[::-1]
         homes = (f"{repair_encoding(entry.original(_STREET))} {entry.zip}".strip().upper() for entry in newest_first)
         addresses = tuple(filter(None, dict.fromkeys(homes)))
-        described[patient_id] = person.model_copy(update={"patient_id": patient_id, "addresses": addresses})
+        phones = tuple(filter(None, dict.fromkeys(format_phone(entry.original(_PHONE)) for entry in newest_first)))
+        described[patient_id] = person.model_copy(
+            update={"patient_id": patient_id, "addresses": addresses, "phones": phones}
+        )
     return described
 
 

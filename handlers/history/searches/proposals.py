@@ -11,6 +11,7 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.history.disclosure.answers import sealed_answer, store_reply, validate_reply_key
+from handlers.history.disclosure.approved_person import find_approval_choice
 from handlers.history.disclosure.included_patients import list_viewed_ids
 from handlers.history.searches.proposal_descriptions import describe_proposal, may_be_mixed
 from handlers.outcomes import DONE, Done, Refuse
@@ -18,6 +19,7 @@ from handlers.patients.keys import split_patient_id
 from handlers.patients.search import Search
 from handlers.patients.views import record_message_view
 from handlers.registry import ReplyPolicy, handles
+from handlers.rights.users import require_active_account
 from messages.history import Criteria
 from messages.patient import PatientMixReported, PatientProposalsListed
 from store.contract import Transaction
@@ -36,12 +38,10 @@ _DISPUTED_BITS: Final = 999
 async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
     """Store that a user saw two persons in the report of one patient. Administrators see it in their digest."""
     message = context.message
-    request = await requests.get(context.tx, message.request_id)
-    if request is None or message.requester not in (request.requester_id, request.on_behalf_of):
-        raise Refuse("request_unknown", "No request with this ID was found for this user.", field="request_id")
-    if not request.patient_ids:
+    patient_ids, place = await _find_reported_patients(context)
+    if not patient_ids:
         raise Refuse("no_report", "This request did not produce a patient report.", field="request_id")
-    resolved = [await patients.resolve(context.tx, *split_patient_id(patient_id)) for patient_id in request.patient_ids]
+    resolved = [await patients.resolve(context.tx, *split_patient_id(patient_id)) for patient_id in patient_ids]
     current_ids = {patient.patient_id for patient in resolved}
     matched_ids = await _add_note_to_matches(context, current_ids)
     for current_id in sorted(current_ids):
@@ -49,12 +49,26 @@ async def mix_reported(context: HandlerContext[PatientMixReported]) -> Done:
             context.tx, current_id, context.policy, now=context.now
         ):
             continue
-        evidence = [f"two persons in one report: request {request.request_id}"]
+        evidence = [f"two persons in {place}: request {message.request_id}"]
         # Without another patient, this proposes a mix-up instead of a match.
         await proposals.propose_match(
             context.tx, current_id, other_patient="", evidence=evidence, now=context.now, text=message.text or ""
         )
     return DONE
+
+
+async def _find_reported_patients(context: HandlerContext[PatientMixReported]) -> tuple[Sequence[str], str]:
+    """Return the patients of the user's own report, or of an administrator's approval, and which of the two it is."""
+    message = context.message
+    request = await requests.get(context.tx, message.request_id)
+    if request and message.requester in (request.requester_id, request.on_behalf_of):
+        return request.patient_ids, "one report"
+    account = await require_active_account(context, message.requester, field="requester")
+    is_admin = context.programme.roles.named(account.role).is_admin
+    if not (is_admin and request and request.audience == "investigator" and request.criteria):
+        raise Refuse("request_unknown", "No request with this ID was found for this user.", field="request_id")
+    choice = await find_approval_choice(Search(context.tx), request)
+    return [match.patient_id for match in choice.approvable], "one approval"
 
 
 async def _add_note_to_matches(context: HandlerContext[PatientMixReported], patient_ids: set[str]) -> set[str]:

@@ -2,8 +2,8 @@
 
 import json
 import sys
-from collections.abc import Sequence
-from typing import Final
+from collections.abc import Mapping, Sequence
+from typing import Any, Final
 
 from handlers.accounts.launches import check_launch
 from handlers.context import AnyContext, HandlerContext
@@ -31,6 +31,7 @@ from handlers.history.searches._listed_requests import (
     show_requests,
 )
 from handlers.outcomes import Done, Refuse
+from handlers.patients.homes import list_patients_homes
 from handlers.patients.search import Search
 from handlers.patients.views import record_message_view
 from handlers.program.roles import Role
@@ -155,16 +156,17 @@ async def _add_approval_details(context: _ListContext, request: Request, descrip
 
 
 async def _add_patient_details(context: _ListContext, request: Request, description: ListedRequest) -> ListedRequest:
-    """Return the description with a warning about the patient's records, and the patients to choose from, if any."""
+    """Return the description with a warning about the patient's records, and their homes or the patients to choose from."""
     search = Search(context.tx)
     choice = await find_approval_choice(search, request)
     warning = await check_approval(context, request, search, choice)
-    listed = add_addresses(number_matches(choice.candidates, earlier={}), search) if choice.needs_choice else {}
+    listed = add_addresses(number_matches(choice.approvable, earlier={}), search)
     await record_message_view(
         context, "request", listed, request_id=request.request_id, case_number=request.case_number
     )
-    details = {"subject_warning": warning.text, "possible_matches": warning.matches, "persons": tuple(listed.values())}
-    return description.model_copy(update=details)
+    homes = list_patients_homes(search.known[patient_id] for patient_id in listed)
+    shown = {"persons": tuple(listed.values())} if choice.needs_choice else {"homes": homes}
+    return description.model_copy(update={"subject_warning": warning.text, "possible_matches": warning.matches} | shown)
 
 
 async def _warn_of_suspension(tx: Transaction, request: Request, description: ListedRequest) -> ListedRequest:
@@ -194,7 +196,6 @@ async def _add_results(
 ) -> ListedRequest:
     """Return the description with what the search found: its reports, and the candidates who may still be selected."""
     replies = await stored_answers(context, request)
-    report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
     is_requester = context.message.requester == request.requester_id
     candidates = persons_to_choose(context, request) if is_requester else ()
     other_names = json.loads(request.other_names or "[]") if candidates else []
@@ -203,16 +204,20 @@ async def _add_results(
     results = {
         "persons": description.persons or candidates,
         "other_names": tuple(map(OtherName.model_validate, other_names)) or None,
-        "report_ids": tuple(dict.fromkeys(report_ids)),
-        # The text of the last reply is repeated only if it says more than the outcome does.
-        "advice": extract_warning(replies[-1].get("text")) if replies else None,
         "patient_ids": patient_ids,
         "patients": await name_report_patients(context.tx, request) if patient_ids else None,
         "is_for_animals": await _is_limited_to_animals(context, role, request) or None,
     }
-    if request.audience == "patient" and replies and (numbers := replies[-1].get("possible_matches")):
-        results["possible_matches"] = tuple(numbers)
-    return description.model_copy(update=results)
+    return description.model_copy(update=results | _summarize_replies(request, replies))
+
+
+def _summarize_replies(request: Request, replies: Sequence[Mapping[str, Any]]) -> dict[str, object]:
+    """Return the IDs of a request's reports, and what its last reply has said beyond the outcome."""
+    report_ids = [reply["report"]["report_id"] for reply in replies if "report" in reply]
+    last_reply = replies[-1] if replies else {}
+    copy_fields = ("possible_matches", "homes") if request.audience == "patient" else ()
+    summary = {"report_ids": tuple(dict.fromkeys(report_ids)), "advice": extract_warning(last_reply.get("text"))}
+    return summary | {name: tuple(last_reply[name]) for name in copy_fields if last_reply.get(name)}
 
 
 async def _is_limited_to_animals(context: _ListContext, role: Role, request: Request) -> bool:

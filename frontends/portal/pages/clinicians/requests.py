@@ -229,8 +229,9 @@ def describe_candidate(person: ListedPerson, request: ListedRequest) -> str:
         comparison = f"This record has a different {differences}."
     resemblance = report_wording.among_listed(person)  # This is empty unless another candidate is similar.
     addresses = f"Addresses: {'; '.join(person.addresses)}." if person.addresses else ""
+    phones = f"Phone numbers: {'; '.join(person.phones)}." if person.phones else ""
     summary = f"Record {person.no}. {', '.join(filter(None, details))}."
-    return " ".join(filter(None, (summary, addresses, comparison, resemblance)))
+    return " ".join(filter(None, (summary, addresses, phones, comparison, resemblance)))
 
 
 def _build_collect_form(context: RequestContext, request: ListedRequest) -> Form:
@@ -265,13 +266,17 @@ def _label_report(request: ListedRequest, number: int) -> str:
 @page("/requests/{id}/mixed-up", *SEARCH_RIGHTS)
 async def report_mix_up(context: RequestContext) -> Response:
     """Tell the administrators that a report has fills of two people."""
-    request = await read_request(context, context.path["id"])
+    request = await read_request(context, context.path["id"], is_deciding=True)
     if request.patient is None:
         raise HTTPException(404)
     hint = "For example, list the fills that belong to someone else and explain why."
     form = Form(context, Text("text", "What did you notice?", hint=hint, rows=5, is_optional=True), button="Submit")
     request_path = f"/requests/{request.request_id}"
     if await form.send(PatientMixReported, request_id=request.request_id):
+        if "administer" in context.user.rights:
+            return context.redirect(
+                "/admin/patients", "The mix-up has been reported. Decide it before you release the records."
+            )
         notice = (
             "Thank you. An administrator will review the records and may call you. You will not be notified of the "
             "outcome, so please verify any questionable fills with the pharmacy."
@@ -279,4 +284,6 @@ async def report_mix_up(context: RequestContext) -> Response:
         return context.redirect(request_path, notice)
     lead = f"Let us know if the report for {describe_search_subject(request)}, includes another person's prescriptions."
     back = await build_back_link(context, request.request_id)
+    if request.state == "received" and "administer" in context.user.rights:
+        back = ("Back to the request", f"/admin/requests/{request.request_id}")
     return context.render("form.html", "Report a patient mix-up", form=form, lead=lead, back=back)
