@@ -547,7 +547,7 @@ Item = (
     | TodaySection
     | UncorrectedFile
 )
-_ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
+ITEM_MODELS: Final[Mapping[ListName, type[Item]]] = {
     "account": ListedAccount,
     "accounts": ListedAccount,
     "agencies": ListedAgency,
@@ -605,4 +605,4 @@ class ListPage(Shown):
         """Choose the model by the list's name. Trying each model in turn takes 80 times the page's size in memory."""
         if "list" not in info.data or not isinstance(items, list | tuple):
             return items
-        return tuple(_ITEM_MODELS[info.data["list"]].model_validate(item, strict=False) for item in items)
+        return tuple(ITEM_MODELS[info.data["list"]].model_validate(item, strict=False) for item in items)

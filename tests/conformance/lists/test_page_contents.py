@@ -7,7 +7,7 @@ from pydantic import ValidationError
 
 from handlers.lists.reading import REGISTERED_LISTS
 from messages.conduct import ConductNoted, ConductReported
-from messages.list import _ITEM_MODELS, PUBLIC_LISTS, ListPage, ListRequested
+from messages.list import ITEM_MODELS, PUBLIC_LISTS, ListPage, ListRequested
 from messages.ticket import TicketOpened, TicketReplyReceived
 from tests.helpers.histories import SearchOffice
 from tests.helpers.lists import ADMINISTRATOR, read
@@ -50,7 +50,7 @@ async def test_every_step_of_a_long_history_can_be_read(office, count, part_coun
 
 def test_each_list_is_read_with_the_model_that_it_builds():
     built = {name: get_args(get_type_hints(one.build)["return"])[0] for name, one in REGISTERED_LISTS.items()}
-    assert built == _ITEM_MODELS
+    assert built == ITEM_MODELS
 
 
 @pytest.mark.parametrize("name", sorted(PUBLIC_LISTS))
