@@ -465,11 +465,11 @@ class Submission(Shown):
 class MissingRecord(Shown):
     """A record of a failed file that has not taken effect. Its ``status`` is ``new``, ``revise`` or ``void``.
 
-    ``quantity`` is empty if it could not be read.
+    ``quantity`` is empty if it could not be read, and ``filled_on`` is absent if it cannot be right, such as a future date.
     """
 
     prescription_number: str
-    filled_on: Day
+    filled_on: Day | None = None
     status: str
     quantity: str | None = None
 
