@@ -5,7 +5,7 @@ from functools import lru_cache
 from typing import Final
 
 from handlers.patients.model import NameVariant
-from handlers.patients.names import all_words, name_words, surname
+from handlers.patients.names import all_words, compared_words, surname
 from store.patients.identities import Identity
 
 _PHONE_DIGITS: Final = 10
@@ -24,7 +24,7 @@ def build_name_variant(
     """Return the name variant of a person of whom nothing else is known. ``key`` is the patient key."""
     # The first three values are the middle name, the identity numbers and the suffix, which are all unknown.
     return NameVariant(
-        (), (), 0, name_words(surname(last_name)), name_words(first_name), born_on, sex, zip_code, key=key
+        (), (), 0, compared_words(surname(last_name)), compared_words(first_name), born_on, sex, zip_code, key=key
     )
 
 

@@ -15,7 +15,7 @@ from typing import Final, NamedTuple
 from handlers.patients.keys import Person, hash_id_suffix, is_animal, patient_key, short_zip
 from handlers.patients.model import NameVariant
 from handlers.patients.name_variants import normalize_phone, normalize_street
-from handlers.patients.names import all_words, name_words, parse_generation, repair_encoding, surname
+from handlers.patients.names import all_words, compared_words, parse_generation, repair_encoding, surname
 from handlers.patients.originals import Original, patient_text, read_original
 from messages.asap.fields import PLACEHOLDERS, resolve_species
 from messages.values.animal_names import is_animal_name
@@ -122,8 +122,8 @@ def _build_variant(
         middle=traits.middle,
         numbers=traits.numbers,
         generation=traits.generation,
-        last=name_words(surname(last_name)),
-        first=name_words(first_name),
+        last=compared_words(surname(last_name)),
+        first=compared_words(first_name),
         born_on=born_on,
         sex=sex,
         zip=short_zip(zip_code),
