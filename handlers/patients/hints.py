@@ -42,7 +42,7 @@ class Hints:
         own_entries = await self._load_own_records(people, born_on)
         if not own_entries:
             return []
-        own_patients = _select_owners(self._candidates.known.values(), own_entries)
+        own_patients = select_owners(self._candidates.known.values(), own_entries)
         proposed_ids = await self._load_proposed_partners(own_patients)
         if any(entry.traits.animal is not None for entry in own_entries):
             return await find_similar_animals(self._candidates, own_entries)
@@ -53,7 +53,7 @@ class Hints:
             entry_by_variant = {entry.form: entry for entry in select_distinct_records(entries)}
             verdict = compare_patients(own_variants, entry_by_variant, self._candidates.counts)
             if verdict.likeness != "none" or patient.decided_id in proposed_ids:
-                likeness = await _decide_likeness(self._candidates.tx, verdict, patient, own_patients)
+                likeness = await decide_likeness(self._candidates.tx, verdict, patient, own_patients)
                 matches.append(_build_hint(patient, entry_by_variant, verdict, likeness))
         return sorted(matches, key=lambda match: (match.likeness == "weak", -match.points, match.patient_id))
 
@@ -112,11 +112,11 @@ class Hints:
         if verdict.likeness == "none":
             return match
         patient = candidates.known[match.patient_id]
-        likeness = await _decide_likeness(candidates.tx, verdict, patient, [candidates.known[nearest_id]])
+        likeness = await decide_likeness(candidates.tx, verdict, patient, [candidates.known[nearest_id]])
         return replace(match, likeness=likeness, verdict=verdict)
 
 
-def _select_owners(patients: Iterable[LoadedPatient], entries: Iterable[ParsedRecord]) -> list[LoadedPatient]:
+def select_owners(patients: Iterable[LoadedPatient], entries: Iterable[ParsedRecord]) -> list[LoadedPatient]:
     """Return the patients who have any of these records."""
     fill_keys = {entry.record for entry in entries}
     return [patient for patient in patients if any(entry.record in fill_keys for entry in patient.entries)]
@@ -133,7 +133,7 @@ def _select_other_people(patients: Iterable[LoadedPatient], own_entries: Iterabl
     return others
 
 
-async def _decide_likeness(
+async def decide_likeness(
     tx: Transaction, verdict: ComparisonResult, person: LoadedPatient, others: Iterable[LoadedPatient]
 ) -> Likeness:
     """Return the likeness to show between a person and some others.

@@ -132,6 +132,11 @@ def encode_name_sounds(last_name: str, first_name: str) -> str:
     return " ".join(sorted((encode_sound(surname(last_name)), encode_sound(first_name))))
 
 
+def encode_household(last_name: str, zip_code: str) -> str:
+    """Return how a last name sounds, with the ZIP code. It is empty if either is unknown."""
+    return f"{encode_sound(surname(last_name))} {zip_code[:5]}" if last_name and zip_code else ""
+
+
 @lru_cache(maxsize=2048)
 def encode_sound(name: str) -> str:
     """Return how the first word of a name sounds. It may be empty, for example for Chinese characters."""

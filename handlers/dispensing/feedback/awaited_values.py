@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterable
 from typing import Final, NamedTuple
 
 from handlers.dispensing.checks.record_dates import read_record_day
-from handlers.patients.names import encode_name_sounds
+from handlers.patients.names import encode_household, encode_name_sounds
 from handlers.patients.originals import Original, read_ingredients, read_original
 from store.dispensing.error_subjects import AwaitedFill
 
@@ -36,7 +36,8 @@ def add_values(fill: AwaitedFill, sent: SentValues, said_at: str) -> AwaitedFill
     segments += [("CDI", _read_valid(ingredient, sent.invalid_fields)) for ingredient in read_ingredients(sent.text)]
     original = "~".join(_write_segment(name, map(reader, _FIELDS[name])) for name, reader in segments)
     sounds = encode_name_sounds(last_name, first_name)
-    return fill._replace(original=original, said_at=said_at, born_on=born_on, sounds=sounds)
+    household = encode_household(last_name, read("PAT16")) if first_name else ""  # It would fit every relative.
+    return fill._replace(original=original, said_at=said_at, born_on=born_on, sounds=sounds, household=household)
 
 
 def _read_valid(read: Original, invalid_fields: Collection[str]) -> Original:

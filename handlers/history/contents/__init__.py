@@ -6,6 +6,7 @@ An *indicator* is a period in which a risk threshold was reached, and a *fact* i
 1. ``report.py`` puts the report together.
 2. ``supplies.py`` loads the fills, and ``visibility.py`` decides which of them the reader may see.
 3. ``fills.py``, ``people.py``, ``pharmacies.py``, ``indicators.py``, ``facts.py`` and ``cautions.py`` each write one part.
-4. ``awaited_fills.py`` finds the patient's rejected records, and ``rejected_records.py`` decides which results they could change.
+4. ``awaited_fills.py`` finds the patient's rejected records, with the help of ``awaited_owners.py``.
+   ``rejected_records.py`` decides which results they could change.
 5. ``oversight.py`` adds who has seen the patient, and ``cases.py`` keeps open investigations out of the patient's own copy.
 """
