@@ -21,7 +21,7 @@ _ERROR_MESSAGES: Final = {
     ),
     "R29": (
         "No record was found with this prescription number, date filled, fill number, partial fill number and quantity. "
-        "It may have been voided already."
+        "It may have been voided already. To cancel a rejected record, select “Mark as not dispensed” under Submissions."
     ),
     "R30": "A record with this prescription number, date filled, fill number and quantity is already on file.",
 }

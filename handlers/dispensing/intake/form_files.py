@@ -28,7 +28,7 @@ from messages.asap.dispensing import COMPOUND_ID_PREFIX
 from messages.asap.validation_errors import ErrorCollector, Finding, sanitize_identifier
 from messages.dispensation import DispensationFileUploaded
 from store.contract import Transaction
-from store.dispensing import dispensations, submissions
+from store.dispensing import dispensations
 from store.dispensing.dispensations import Content
 from store.dispensing.equivalent_keys import EquivalentRecord, is_other_patient, load_active_equivalents
 from store.dispensing.order import MessageOrder, MessageStamp
@@ -51,9 +51,7 @@ async def refuse_unless_all_apply(
     products = {product for run in submission.runs for content in run.contents for product in content.products}
     register_checks, registrations = await load_checks_and_registrations(context, submission.pharmacies, products)
     errors = ErrorCollector(submission.rules, submission.report.all_faults, submission.report.faults_total)
-    voided_keys: Sequence[RecordKey] = ()
-    if context.message.is_correction or not await _may_close_errors(context, submission, registrations):
-        voided_keys = await _report_conflicts(context, submission, registrations, errors)
+    voided_keys = await _report_conflicts(context, submission, registrations, errors)
 
     # The remaining checks store nothing, and only a refusal uses their report.
     as_failed = _mark_as_failed(submission, errors)
@@ -82,18 +80,6 @@ def has_portal_stopped_waiting(context: AnyContext) -> bool:
     """Return whether the reply will come too late for the page, so that a refusal needs an email."""
     sent_at = context.envelope.sent_at or context.received_at
     return context.now - sent_at > _PORTAL_WAIT
-
-
-async def _may_close_errors(
-    context: AnyContext, submission: ParsedSubmission, registrations: Sequence[PharmacyRegistration]
-) -> bool:
-    """Return whether the file has only voids, which may be meant for open errors. Those name no stored record."""
-    numbers = {pharmacy.dispenser for pharmacy in submission.pharmacies}
-    numbers.update(
-        number for registration in registrations if registration.known for number in registration.known.numbers
-    )
-    has_only_voids = bool(submission.runs) and all(run.status == "void" for run in submission.runs)
-    return has_only_voids and await submissions.has_open_errors(context.tx, numbers, [context.envelope.sender])
 
 
 async def _report_conflicts(
