@@ -36,6 +36,9 @@ _OTHER_PATIENT: Final = (
     "Check the prescription number, or select the reason for the change."
 )
 """It does not say which one differs, because that would help someone to guess the patient."""
+_OTHER_SPECIES: Final = (
+    "This changes the species, which moves the fill to another history. Please select the reason for the change."
+)
 _PATIENT_IDENTITY: Final = ("PAT07", "PAT08", "PAT18", "PAT23")
 """The last name, first name, date of birth and animal's name."""
 _PRESCRIBER_NUMBERS: Final = ("PRE01", "PRE02", "PRE04")
@@ -56,9 +59,9 @@ async def complete_correction(context: _Context, contact: str) -> ParsedSubmissi
     stored = await _load_record(context, void, contact)
     on_file = {"DSP07": NDC} | _read_fields(stored.original) | key | {"DSP08": stored.product_id}
 
-    changes_patient = _changes_patient(typed, on_file, stored)
-    if changes_patient and context.message.patient_change is None:
-        _refuse_other_patient(context, contact, stored.prescription_number)
+    patient_change = _describe_patient_change(typed, on_file, stored)
+    if patient_change and context.message.patient_change is None:
+        _refuse_other_patient(context, contact, stored.prescription_number, patient_change)
 
     is_same_drug = typed.get("DSP08", stored.product_id) == stored.product_id
     outdated = _list_outdated(typed, on_file, is_same_drug, context.message.patient_change == "other_patient")
@@ -69,7 +72,7 @@ async def complete_correction(context: _Context, contact: str) -> ParsedSubmissi
     ingredients = _read_ingredients(stored.original) if is_same_drug else []
 
     # Under another number of its pharmacy, a revision finds only a record of the same patient.
-    is_revision = len(records) == 1 and not (changes_patient and stored.dispenser != records[0].dispenser)
+    is_revision = len(records) == 1 and not (patient_change and stored.dispenser != records[0].dispenser)
     record["DSP01"] = REVISE if is_revision else NEW
     return _parse(context, [record] if is_revision else [void, record], ingredients)
 
@@ -88,13 +91,13 @@ async def confirm_awaited_patient(context: _Context, contact: str) -> None:
                 if any(
                     is_other_name(typed.get(name, ""), rejected[name]) for name in rejected.keys() & _PATIENT_IDENTITY
                 ):
-                    _refuse_other_patient(context, contact, content.prescription_number)
+                    _refuse_other_patient(context, contact, content.prescription_number, _OTHER_PATIENT)
 
 
-def _refuse_other_patient(context: _Context, contact: str, prescription_number: str) -> NoReturn:
+def _refuse_other_patient(context: _Context, contact: str, prescription_number: str, advice: str) -> NoReturn:
     if has_portal_stopped_waiting(context):
-        mail_refused_fill(context, contact, prescription_number, advice=_OTHER_PATIENT)
-    raise Refuse("other_patient", _OTHER_PATIENT, field="patient_change", keeps_writes=True)
+        mail_refused_fill(context, contact, prescription_number, advice=advice)
+    raise Refuse("other_patient", advice, field="patient_change", keeps_writes=True)
 
 
 def _read_records(context: _Context) -> Sequence[Record]:
@@ -121,11 +124,15 @@ def _parse(context: _Context, records: Sequence[Values], ingredients: Sequence[V
     return read_file(file, now, context.policy, is_made_now=True)
 
 
-def _changes_patient(typed: _Fields, on_file: _Fields, stored: Content) -> bool:
+def _describe_patient_change(typed: _Fields, on_file: _Fields, stored: Content) -> str:
+    """Return why a correction needs a reason, or an empty text if it keeps the patient."""
+    changed = {
+        name for name in _PATIENT_IDENTITY if name in typed and is_other_name(typed[name], on_file.get(name, ""))
+    }
     changes_species = "PAT20" in typed and (typed["PAT20"] == ANIMAL) != (stored.species == ANIMAL)
-    return changes_species or any(
-        is_other_name(typed[name], on_file.get(name, "")) for name in _PATIENT_IDENTITY if name in typed
-    )
+    if changes_species and changed.issubset(_ANIMAL_FIELDS):
+        return _OTHER_SPECIES
+    return _OTHER_PATIENT if changed else ""
 
 
 def _list_outdated(typed: _Fields, on_file: _Fields, is_same_drug: bool, is_other_patient: bool) -> tuple[str, ...]:

@@ -108,7 +108,7 @@ async def test_a_json_record_keeps_its_values(bench):
 
 
 @pytest.mark.parametrize(
-    "typed", [{"PAT07": "EXEMPLE"}, {"PAT08": "ROB"}, {"PAT18": "19800102"}, {"PAT20": "02", "PAT23": "REX"}]
+    "typed", [{"PAT07": "EXEMPLE"}, {"PAT08": "ROB"}, {"PAT18": "19800102"}, {"PAT20": "02", "PAT08": "REX"}]
 )
 async def test_a_changed_patient_needs_a_reason_and_the_refusal_does_not_say_what_differs(bench, typed):
     before = await report(bench)
@@ -117,6 +117,22 @@ async def test_a_changed_patient_needs_a_reason_and_the_refusal_does_not_say_wha
     assert await active(bench) == before
     await correct(bench, typed, patient_change="misspelled")
     assert await active(bench) == before | typed
+
+
+@pytest.mark.parametrize("typed", [{"PAT20": "02"}, {"PAT20": "02", "PAT23": "REX"}])
+async def test_a_changed_species_needs_a_reason_but_is_no_mismatch(bench, typed):
+    before = await report(bench)
+    assert (await correct(bench, typed)).text.startswith("This changes the species")
+    await correct(bench, typed, patient_change="misspelled")
+    assert await active(bench) == before | typed
+
+
+async def test_a_refused_void_leaves_no_trace_at_a_pharmacy_with_an_open_error(bench):
+    await hand_in(bench, file("T", dispensing("4410"), dispensing("4411", PAT18="none")))
+    outcome = await send(bench, [KEY | {"DSP01": "02", "DSP09": "3"}])
+    assert (outcome.code, errors(outcome)) == ("file_failed", [("R29", "DSP02")])
+    assert await rows(bench.store, "SELECT prescription_number FROM open_errors") == [("4411",)]
+    assert await rows(bench.store, "SELECT count(*) FROM submissions") == [(1,)]
 
 
 @pytest.mark.parametrize(("number", "pharmacy"), [("4410", {}), ("004410", {}), ("4410", {"PHA03": ""})])

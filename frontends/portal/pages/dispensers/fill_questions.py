@@ -145,7 +145,9 @@ def build_correction_groups(typed: Mapping[str, str]) -> list[Group]:
     patient, *_ = build_fill_groups(typed)
     if typed.get(PATIENT_CHANGE.name) != "other_patient":
         patient = _make_optional(patient)
-    patient_change = Group("If you are changing the patient’s name or date of birth", PATIENT_CHANGE, is_folded=True)
+    patient_change = Group(
+        "If you are changing the patient’s name, date of birth or species", PATIENT_CHANGE, is_folded=True
+    )
     return [patient, patient_change, *map(_make_optional, (_PRESCRIPTION, _DRUG, PRESCRIBER))]
 
 
