@@ -18,7 +18,7 @@ WHERE n.dispenser {in texts :dispensers} AND e.dispenser = n.number AND e.prescr
 
 -- name: awaited_days
 SELECT DISTINCT filled_on, CASE WHEN prescription_number = '' THEN ends_on END AS unreadable_through
-FROM error_subjects WHERE error_no = :error_no
+FROM error_subjects WHERE error_no = :error_no AND filled_on <> ''
 
 -- name: stored_fills sqlite
 -- Each item of the JSON list has the dispenser, the prescription number and the date filled.

@@ -186,7 +186,7 @@ class RecordChecks:
         return Content(
             dea or npi or ncpdp,
             record.prescription_number.strip(),
-            record.filled_on.isoformat(),
+            record.filled_on.isoformat() if record.filled_on.year >= FIRST_YEAR else "",
             record.fill_number,
             _normalize_quantity(f"{record.quantity:f}"),
             record.partial_fill,

@@ -37,6 +37,7 @@ class _ListReader:
 
     def __init__(self, rules: CheckRules, created_at: str) -> None:
         self._checks = RecordChecks(rules)
+        self._today = rules.today
         self._created_at = created_at
         self.collector = ErrorCollector(rules)
         self.digest = ContentDigest()  # A repeated submission is recognized by this hash of all its records.
@@ -59,7 +60,8 @@ class _ListReader:
         tally.total += 1
         if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
             tally.with_errors += 1
-            self.errors.append(build_open_error(content, (*faults, *pharmacy.faults), status=record.status, line=line))
+            all_faults = (*faults, *pharmacy.faults)
+            self.errors.append(build_open_error(content, all_faults, self._today, status=record.status, line=line))
             return
         if faults:
             tally.with_warnings += 1

@@ -128,7 +128,7 @@ def _build_awaited_file(
     policy: Policy, pharmacy: SalvagedPharmacy, created_at: str, *, has_missing_records: bool
 ) -> AwaitedRecord:
     """Return the days of which a later file must report one. A file that ends earlier is not this one's replacement."""
-    readable_days = [*pharmacy.zero_days, *(record.filled_on for record in pharmacy.records)]
+    readable_days = [*pharmacy.zero_days, *(record.filled_on for record in pharmacy.records if record.filled_on)]
     if not readable_days:
         return ANY_FILE
     first_day = last_day = max(readable_days)

@@ -130,7 +130,7 @@ async def test_a_changed_species_needs_a_reason_but_is_no_mismatch(bench, typed)
 async def test_a_refused_void_leaves_no_trace_at_a_pharmacy_with_an_open_error(bench):
     await hand_in(bench, file("T", dispensing("4410"), dispensing("4411", PAT18="none")))
     outcome = await send(bench, [KEY | {"DSP01": "02", "DSP09": "3"}])
-    assert (outcome.code, errors(outcome)) == ("file_failed", [("R29", "DSP02")])
+    assert (outcome.code, errors(outcome)) == ("file_failed", [("R29", "DSP01")])
     assert await rows(bench.store, "SELECT prescription_number FROM open_errors") == [("4411",)]
     assert await rows(bench.store, "SELECT count(*) FROM submissions") == [(1,)]
 

@@ -1,0 +1,12 @@
+-- Rule 47: An awaited record's date filled is unknown unless birth, writing, filling and receipt are in that order.
+UPDATE open_errors SET filled_on = ''
+WHERE (corrected_at IS NULL OR is_dismissed = 1) AND problem = 'records' AND (checks LIKE '%R05%' OR checks LIKE '%R07%');
+UPDATE error_subjects SET filled_on = ''
+WHERE prescription_number <> '' AND (filled_on > rejected_on OR (born_on > filled_on AND born_on <= rejected_on))
+    OR error_no IN (SELECT no FROM open_errors WHERE (corrected_at IS NULL OR is_dismissed = 1) AND problem = 'records' AND filled_on = '');
+
+-- In a failed file's record, the date written follows the prescription number.
+UPDATE error_subjects SET filled_on = '' WHERE original LIKE '%~DSP*0_*' || prescription_number || '*%' AND substr(original,
+{sqlite_only} instr(original, '~DSP*') + length(prescription_number) + 9, 8)
+{postgres_only} strpos(original, '~DSP*') + length(prescription_number) + 9, 8)
+    BETWEEN replace(filled_on, '-', '') || '0' AND replace(rejected_on, '-', '');
