@@ -84,7 +84,7 @@ class ConfirmedAddress(Result):
 class StartedCorrection(Result):
     """A correction of identifiers is pending a second administrator's approval. Other corrections have no result."""
 
-    change_id: str
+    change_id: str = ""
 
 
 class AppliedCredential(Result):
@@ -166,7 +166,7 @@ class RegisteredDispenser(Result):
 class ChangedDispenser(Result):
     """A warning about a change that was stored. Without a warning, the reply has no result."""
 
-    warning: str
+    warning: str = ""
 
 
 class RecordWarning(Result):
