@@ -11,6 +11,7 @@ from messages.errors import PmpError
 from store.operations.paused import RELAYS
 from workers.broker.findings import remedy
 from workers.broker.queue_depths import Depth, add_management_counts, depths
+from workers.broker.subscribers import try_listing_subscribers
 from workers.factory import build_management_client
 from workers.operator_tools import places
 from workers.operator_tools.site_checks import examine_broker
@@ -26,10 +27,11 @@ class _Outage(NamedTuple):
 
 
 async def broker_page(context: ConsoleContext) -> Response:
-    """Show each queue with its number of messages and consumers."""
+    """Show each queue, including the subscribers', with its number of messages and consumers."""
     snapshot = await context.site.snapshots.latest()
     pauses_by_component = {pause.part: pause for pause in snapshot.pauses}
     queues, outage = await _load_queues(context.site.settings)
+    subscribers = None if outage else await try_listing_subscribers(build_management_client(context.site.settings))
     last_check = context.site.examined  # The result of the last `check_broker`, or None.
     problems = [finding for finding in last_check.findings if finding.severity != "good"] if last_check else []
     # ``remedy`` is the advice to run `pmp topology declare` if a problem calls for that, and is otherwise empty.
@@ -39,6 +41,7 @@ async def broker_page(context: ConsoleContext) -> Response:
         outage.title if outage and outage.title else _summarize_queues(queues, pauses_by_component.keys()),
         failure=outage.text if outage else None,
         queues=queues,
+        subscribers=subscribers,
         places={place.name: place for place in places.assess(snapshot, places.BrokerCounts(queues)).queues},
         pauses=pauses_by_component,
         relays=RELAYS,

@@ -42,6 +42,7 @@ _ALERT_BUTTONS: Mapping[str, _Button] = {
     "nobody_consumes": _Button("View queues", "/broker"),
     "broker_away": _Button("View RabbitMQ", "/broker"),
     "queues_missing": _Button("View queues", "/broker"),
+    "events_unread": _Button("View subscribers", "/broker#subscribers"),
     "many_failures": _Button("View the cause", "/failures"),
     "failures": _Button("Review dead letters", "/failures"),
     "mail_stands_still": _Button("View the outbox", "/outgoing"),

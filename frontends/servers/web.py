@@ -35,6 +35,7 @@ from store.operations import sign_ins
 from store.operations.failures import SERVER_ENDED
 from workers.broker.intake import CHECK_SECONDS
 from workers.broker.queue_depths import depths
+from workers.broker.subscribers import list_subscribers
 from workers.consumer.processor import Processor
 from workers.factory import build_management_client, now, open_store
 from workers.infrastructure.pool_sizes import count_server_connections
@@ -94,7 +95,9 @@ async def web_services(
         health = _open_address("health", settings.health_listen, certificate_file=None, stack=stack)
         if health.listener is not None:
             count_queues = _build_queue_counter(settings) if is_web else None
-            endpoints = health_app(store, consuming, snapshots, count_queues, find_obstacle)
+            management = build_management_client(settings) if is_web else None
+            count_subscribers = partial(list_subscribers, management) if management else None
+            endpoints = health_app(store, consuming, snapshots, count_queues, find_obstacle, count_subscribers)
             services += servers.serve_and_check("The health endpoint", health, endpoints)
         yield services
 

@@ -58,6 +58,7 @@ class QueueState(State):
     messages: int = 0
     messages_ready: int = 0
     messages_unacknowledged: int = 0
+    consumers: int | None = None
     members: tuple[str, ...] = ()
     """The nodes with a replica. Empty if RabbitMQ does not tell."""
 

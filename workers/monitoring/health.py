@@ -44,6 +44,12 @@ _QUEUE_WAIT_GAUGE = prometheus_client.Gauge(
     "Upper bound on the longest wait in a RabbitMQ queue. Omitted while it is unknown.",
     ["queue"],
 )
+_SUBSCRIBER_EVENTS_GAUGE = prometheus_client.Gauge(
+    "pmp_subscriber_events", "Number of events waiting in a subscriber's queue. Omitted while it is unknown.", ["queue"]
+)
+_SUBSCRIBER_READERS_GAUGE = prometheus_client.Gauge(
+    "pmp_subscriber_readers", "Number of readers of a subscriber's queue. Omitted while it is unknown.", ["queue"]
+)
 
 
 def health_app(
@@ -52,6 +58,7 @@ def health_app(
     snapshots: SnapshotCache | None,
     count_queues: CountQueues | None = None,
     find_obstacle: Callable[[], str | None] = lambda: None,
+    count_subscribers: CountQueues | None = None,
 ) -> Starlette:
     """Return the web application with the three endpoints.
 
@@ -61,8 +68,10 @@ def health_app(
         snapshots: set only in the web role, so that one process reports the metrics of the whole site.
         count_queues: asks RabbitMQ for the lengths of the queues. It is also set only in the web role.
         find_obstacle: returns another reason why the process is not ready, if there is one.
+        count_subscribers: does as ``count_queues`` for the queues that are bound to the events.
     """
     broker = BrokerCounter(count_queues)
+    subscribers = BrokerCounter(count_subscribers)
     alert_series = {(name, alert_help.urgency) for name, alert_help in HELP.items()}
     for name, alert_help in HELP.items():
         _ALERT_TITLE_GAUGE.labels(name, alert_help.title).set(1)
@@ -85,7 +94,9 @@ def health_app(
         return PlainTextResponse("Ready.\n")
 
     async def metrics(_: Request) -> Response:
-        snapshot, counts = await asyncio.gather(_load_snapshot(snapshots), broker.count(_PATIENCE_SECONDS))
+        snapshot, counts, subscriber_counts = await asyncio.gather(
+            _load_snapshot(snapshots), broker.count(_PATIENCE_SECONDS), subscribers.count(_PATIENCE_SECONDS)
+        )
         _DATABASE_GAUGE.set(snapshots is not None and snapshot is None)
         if snapshot is not None:
             _update_alert_gauge(snapshot, alert_series)
@@ -95,6 +106,7 @@ def health_app(
             for gauge in (ALERT_GAUGE, UNFINISHED_GAUGE, OLDEST_AGE_GAUGE):
                 gauge.clear()
         _update_queue_gauges(snapshot, counts)
+        _update_subscriber_gauges(subscriber_counts)
         return Response(prometheus_client.generate_latest(), media_type=prometheus_client.CONTENT_TYPE_LATEST)
 
     return Starlette(routes=[Route("/live", live), Route("/ready", ready), Route("/metrics", metrics)])
@@ -131,6 +143,16 @@ def _set_assessed_queues(snapshot: Snapshot, broker: places.BrokerCounts) -> Non
             QUEUE_GAUGE.labels(queue.name).set(queue.count)
         if queue.wait is not None:
             _QUEUE_WAIT_GAUGE.labels(queue.name).set(queue.wait.total_seconds())
+
+
+def _update_subscriber_gauges(counts: places.BrokerCounts) -> None:
+    _SUBSCRIBER_EVENTS_GAUGE.clear()
+    _SUBSCRIBER_READERS_GAUGE.clear()
+    for queue in counts.queues:
+        if queue.depth is not None:
+            _SUBSCRIBER_EVENTS_GAUGE.labels(queue.name).set(queue.depth)
+        if queue.consumers is not None:
+            _SUBSCRIBER_READERS_GAUGE.labels(queue.name).set(queue.consumers)
 
 
 async def _call_database(operation: Callable[[], Awaitable[object]]) -> str | None:

@@ -10,6 +10,7 @@ from store.contract import is_postgres
 from store.engines.frozen_sessions import FROZEN_CHECK_SECONDS
 from workers.broker.intake import CHECK_SECONDS, IntakeCheck
 from workers.broker.replicas import check_nodes, check_replicas
+from workers.broker.subscribers import check_subscribers
 from workers.factory import build_management_client
 from workers.infrastructure.clock_check import ClockCheck
 from workers.infrastructure.service_loop import run_until_stopped, wait_for_any
@@ -37,6 +38,8 @@ def start_checks(process: Process, roles: Collection[str], clock_check: ClockChe
     if "worker" in roles:
         process.start(_check_intake(process))
         _start_recoverability_checks(process)
+        if management := build_management_client(settings):
+            process.serve("subscribers", partial(check_subscribers, management, failures), poll_seconds=CHECK_SECONDS)
     # This checks the configured encryption and audit keys against what the database needs.
     key_check = KeyCheck(settings, process.processor.programme.vault, failures)
     process.serve("keys", key_check.run_once, poll_seconds=CHECK_SECONDS)

@@ -41,6 +41,7 @@ from store.operations.flow import sum_by_outcome
 from store.operations.overview import FailureGroup, MessageTotals, OutboxCount, Status
 from workers.broker import queue_depths
 from workers.broker.queue_depths import Depth
+from workers.broker.subscribers import Subscriber, try_listing_subscribers
 from workers.factory import build_management_client, now
 from workers.operator_tools import places
 from workers.operator_tools.write_probe import WriteProbe
@@ -70,7 +71,7 @@ async def status(
     why: Annotated[str, Parameter(help="The reason for --retired, which the audit trail records.")] = "",
     json: AsJson = False,
 ) -> int:
-    """Show the current state of the system: operator alerts, failed messages, queues and unsent messages.
+    """Show the current state of the system: operator alerts, failed messages, queues, subscribers and unsent messages.
 
     Exit code 69: RabbitMQ or its management API is unavailable. Exit code 78: one of them rejected the login. In both
     cases, the rest of the status is still shown.
@@ -95,18 +96,22 @@ async def status(
         # A database that accepts no writes cannot store an alert about that, so the probe tries a write and adds one.
         snapshot = await WriteProbe(store).complete(snapshot)
     queues, error = await _read_available_depths(settings)
+    subscribers = await try_listing_subscribers(build_management_client(settings)) if queues and not error else None
     assessment = places.assess(snapshot, places.BrokerCounts(queues, is_unreachable=error is not None and not queues))
     if json:
         assert message_totals is not None
         print_json(
             _build_status_json(snapshot, assessment, projection, queues)
             | _build_totals_json(message_totals, snapshot.status.causes)
+            | {"subscribers": None if subscribers is None else _build_queues_json(subscribers)}
         )
     else:
         _print_summary(assessment, snapshot)
         _print_alerts(assessment, are_queues_checked=bool(queues))
         _print_work(snapshot.status, projection)
         _print_queues(assessment.queues, queues, include_empty=everything)
+        if queues:
+            _print_subscribers(subscribers)
         if everything:
             _print_sweeps_and_processes(snapshot.status)
     return EXIT_OK if error is None else exit_code(error)
@@ -258,6 +263,21 @@ def _print_queues(queues: Sequence[places.Place], depths: Sequence[Depth], *, in
         print_table("Queues", ["queue", "messages", "workers", "state", "longest wait"], rows)
     elif depths:
         print_line(f"Queues: all {len(depths)} are empty.")
+
+
+def _print_subscribers(subscribers: Sequence[Subscriber] | None) -> None:
+    if subscribers is None:
+        print_line("Subscribers: unknown without RabbitMQ's management API (PMP_MANAGEMENT_URL).")
+    elif subscribers:
+        rows = [
+            (
+                queue.name,
+                *("unknown" if n is None else n for n in (queue.depth, queue.consumers)),
+                " ".join(queue.patterns),
+            )
+            for queue in subscribers
+        ]
+        print_table("Subscribers", ["queue", "waiting events", "readers", "patterns"], rows)
 
 
 def _print_sweeps_and_processes(state: Status) -> None:

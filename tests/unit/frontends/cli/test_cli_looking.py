@@ -27,7 +27,7 @@ def test_status_as_json(store: Path, pmp: Pmp) -> None:
     assert list(shown) == [
         "needs", "queues", "last_day", "outbox", "waiting", "failures", "sweeps", "troubles", "processes",
         "backlog", "summary", "places", "pauses",
-        "rebuild_percent", "catch_up", "new_work", "inbox", "deferred", "dead_letters",
+        "rebuild_percent", "catch_up", "new_work", "inbox", "deferred", "dead_letters", "subscribers",
     ]  # fmt: skip
     assert shown["inbox"]["waiting"]["count"] == shown["deferred"]["count"] == 1
     assert shown["deferred"]["next_due_at"] > shown["deferred"]["oldest_at"]

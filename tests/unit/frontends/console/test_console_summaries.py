@@ -17,6 +17,7 @@ from tests.helpers.running import runs_well
 from tests.helpers.site_at_night import at_night
 from tests.unit.workers.processing import bench, threads, ticket
 from workers.broker.queue_depths import Depth
+from workers.broker.subscribers import Subscriber
 from workers.settings import load_settings
 
 pytestmark = pytest.mark.long
@@ -74,6 +75,22 @@ async def test_the_rabbitmq_headline_names_the_worst_state_of_a_queue(bench, mon
     await pause_for_two_hours(bench, "pmp.files")
 
     assert headline(await open_page(bench, "/broker", amqp_url="amqps://broker.invalid/")) == expected
+
+
+@pytest.mark.parametrize(
+    ("subscribers", "expected"),
+    [
+        (None, "subscribers are unknown"),
+        ([], "No program has subscribed"),
+        ([Subscriber("portal.<b>", 1500, 0, patterns=("ticket.*",))], "portal.&lt;b&gt; 1,500 ▲ 0 ticket.*"),
+        ([Subscriber("portal.q", None, None, patterns=("#",))], "portal.q Unknown Unknown #"),
+    ],
+)
+async def test_the_rabbitmq_page_lists_the_subscribers(bench, monkeypatch, subscribers, expected):
+    monkeypatch.setattr("frontends.console.broker.depths", AsyncMock(return_value=[Depth("pmp.files", 0, 1)]))
+    monkeypatch.setattr("frontends.console.broker.try_listing_subscribers", AsyncMock(return_value=subscribers))
+    page = await open_page(bench, "/broker", amqp_url="amqps://broker.invalid/")
+    assert expected in " ".join(re.sub(r"<[^>]*>", " ", page).split())
 
 
 async def test_the_queues_are_listed_if_only_the_management_api_fails(bench, monkeypatch):
