@@ -34,7 +34,8 @@ class CopyModules(BuildHookInterface[Any]):
             )
             copy = self._copies.name / name
             copy.parent.mkdir(parents=True, exist_ok=True)
-            copy.write_text(_SERVER_IMPORT.sub(r"\1pmp_client.", file.read_text("utf-8")), "utf-8")
+            source = _SERVER_IMPORT.sub(r"\1pmp_client.", file.read_text("utf-8"))
+            copy.write_text(source.replace('__version__ = ""', f'__version__ = "{self.metadata.version}"'), "utf-8")
             build_data["force_include"][str(copy)] = name.as_posix()
 
 

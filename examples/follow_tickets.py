@@ -4,6 +4,8 @@ import asyncio
 import os
 
 from pmp_client import Publisher, new_message_id
+from pmp_client.events import TicketOpenedEvent
+from pmp_client.messages.ticket import TicketOpened
 
 TICKET = {
     "ticket_id": new_message_id(),
@@ -16,15 +18,16 @@ TICKET = {
 
 
 async def main() -> None:
-    """Print the tickets' events, up to the one that our own message has caused."""
+    """Open a ticket, and wait for its event."""
     async with Publisher(os.environ["PMP_AMQP_URL"], app_id="portal") as pmp:
         queue = f"{pmp.user}.tickets"
         await pmp.subscribe(queue, "ticket.*")
-        message_id = await pmp.publish("ticket.opened", TICKET)
+        ticket = await pmp.call(TicketOpened, TICKET)
         async for event in pmp.events(queue, "ticket.*"):
-            print(event.kind, event.fields)
-            if (event.sender, event.correlation_id) == (pmp.user, message_id):
-                break
+            match event:
+                case TicketOpenedEvent(number=ticket.number):
+                    print(f"{event.number} was opened with the category {event.category}.")
+                    break
 
 
 asyncio.run(main())

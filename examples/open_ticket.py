@@ -1,4 +1,4 @@
-"""Open a help desk ticket with the Python client, and print the reply."""
+"""Open a help desk ticket with the Python client, and print its number."""
 
 import os
 
@@ -14,5 +14,4 @@ ticket = TicketOpened(
     description="The page stays empty.",
 )
 with SyncPublisher(os.environ["PMP_AMQP_URL"], app_id="portal") as pmp:
-    reply = pmp.ask(ticket)
-print(reply.status, reply.result)
+    print("Opened", pmp.call(ticket).number)

@@ -10,7 +10,14 @@ import time
 from datetime import UTC, datetime
 from pathlib import Path
 
-from pmp_client import Answer, SealingKey, SyncPublisher
+from pmp_client import SealingKey, SyncPublisher
+from pmp_client.messages.account import AccountLoginAttempted
+from pmp_client.messages.approval import ApprovalAdministratorDecided, ApprovalDocumentJudged
+from pmp_client.messages.registration import (
+    RegistrationDocumentReceived,
+    RegistrationEmailVerified,
+    RegistrationSubmitted,
+)
 
 
 def wait_for_token(registration_id: str) -> str:
@@ -27,16 +34,6 @@ def wait_for_token(registration_id: str) -> str:
 key = SealingKey(os.environ["SEALING_KEY_ID"], os.environ["SEALING_PUBLIC_KEY"])
 pmp = SyncPublisher(os.environ["PMP_AMQP_URL"], app_id="portal", sealing_key=key)
 
-
-def send(message_type: str, **fields: object) -> Answer:
-    """Send a message, and stop unless the workers accept it."""
-    reply = pmp.ask(message_type, fields)
-    print(f"{message_type}: {reply.status}")
-    if reply.status != "accepted":
-        raise SystemExit(reply.text)
-    return reply
-
-
 suffix = secrets.token_hex(4)
 registration_id, address, password = f"REG-{suffix}", f"robin.{suffix}@example.org", "Plain-Secret-99!"
 applicant = {
@@ -48,22 +45,15 @@ applicant = {
     "employer_address": "12 Elm Street, Hartford",
     "license_number": "PCT.0012345",
 }
-send(
-    "registration.submitted",
-    registration_id=registration_id,
-    email=address,
-    password=password,
-    role="Pharmacist",
-    applicant=applicant,
-    consent={"terms_version": "2026-01", "agreed_at": datetime.now(UTC)},
-)
-send("registration.email_verified", registration_id=registration_id, token=wait_for_token(registration_id))
+consent = {"terms_version": "2026-01", "agreed_at": datetime.now(UTC)}
+form = {"email": address, "password": password, "role": "Pharmacist", "applicant": applicant, "consent": consent}
+pmp.call(RegistrationSubmitted, {"registration_id": registration_id, **form})
+pmp.call(RegistrationEmailVerified(registration_id=registration_id, token=wait_for_token(registration_id)))
 
 review = {"registration_id": registration_id, "administrator": "administrators@example.org"}
 for document in ("photo_id", "identity_form"):
     scan = b"The portal keeps the file, and sends only a description."
-    send(
-        "registration.document_received",
+    received = RegistrationDocumentReceived(
         registration_id=registration_id,
         document_id=document,
         document=document,
@@ -73,9 +63,10 @@ for document in ("photo_id", "identity_form"):
         location=f"registrations/{registration_id}/{document}.jpg",
         received_at=datetime.now(UTC),
     )
-    send("approval.document_judged", **review, document_id=document, verdict="accepted")
-send("approval.administrator_decided", **review, decision="approve")
+    pmp.call(received)
+    pmp.call(ApprovalDocumentJudged, review | {"document_id": document, "verdict": "accepted"})
+pmp.call(ApprovalAdministratorDecided, review | {"decision": "approve"})
 
 session = hashlib.sha256(secrets.token_bytes(32)).hexdigest()  # A portal keeps these random bytes in a cookie.
-account = send("account.login_attempted", address=address, password=password, session=session).result or {}
-print(f"Signed in as {address} ({account['role']}). The password expires on {account['password_expires_on']}.")
+account = pmp.call(AccountLoginAttempted(address=address, password=password, session=session))
+print(f"Signed in as {address} ({account.role}). The password expires on {account.password_expires_on}.")

@@ -9,7 +9,8 @@ from pydantic import ValidationError
 from messages.envelope import ASAP, JSON
 from messages.errors import FieldFault, Invalid, UnknownKind
 from messages.field_faults import translate_validation_error
-from messages.message import Message, find_model, is_sealed, sealed_fields
+from messages.message import Message, find_model, is_sealed, kinds, sealed_fields
+from messages.values.suggestions import ask_if_meant, suggest_names
 
 if TYPE_CHECKING:  # Every client imports this module, and these two load half of all models.
     from messages.credential import CredentialRosterReceived
@@ -33,7 +34,8 @@ def build_message(kind: str, fields: Mapping[str, object]) -> Message:
     """
     model = find_model(kind)
     if model is None:
-        raise UnknownKind("There is no message type with this name.", field="type")
+        question = ask_if_meant(suggest_names(kind, kinds()))
+        raise UnknownKind(f"There is no message type with this name. {question}".rstrip(), field="type")
     try:
         return model.model_validate(dict(fields))
     except ValidationError as error:

@@ -10,12 +10,12 @@ from typing import Any
 
 from messages.answer import Answer
 from messages.answer_sealing import make_key, open_sealed, public_part
-from messages.errors import Malformed, Permanent
+from messages.errors import Malformed
 from messages.history import AnswerKey, Criteria, HistoryPersonChosen, HistoryReportReopened, HistoryRequested
 from messages.history_report import HistoryAnswer
 from messages.list import ListPage
 from messages.message import Message
-from workers.client import Publisher, new_message_id
+from workers.client import Publisher, Rejected, new_message_id
 
 __all__ = ["HistoryClient", "NotAnswered", "ask_privately"]
 
@@ -24,11 +24,11 @@ _TIMEOUT_SECONDS = 30.0
 """The workers answer within a second, and an answer expires after 30 seconds (rule 110)."""
 
 
-class NotAnswered(Permanent):
+class NotAnswered(Rejected):
     """A reply arrived without a result, because the request was refused or deferred. ``answer`` is that reply."""
 
     def __init__(self, answer: Answer) -> None:
-        super().__init__(answer.text or "No patient report was returned.", field=answer.field, code=answer.code)
+        super().__init__(answer)
         self.answer = answer
 
 

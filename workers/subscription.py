@@ -43,11 +43,14 @@ class Event:
 
 
 class Subscription:
-    """A queue and the patterns of the events that it receives. It is read over a connection of its own."""
+    """A queue, the patterns that it gets, and those that it no longer gets. It is read over a connection of its own."""
 
-    def __init__(self, amqp_url: str, queue_name: str, patterns: Sequence[str], *, app_id: str) -> None:
+    def __init__(
+        self, amqp_url: str, queue_name: str, patterns: Sequence[str], *, app_id: str, removed: Sequence[str] = ()
+    ) -> None:
         self._queue_name = queue_name
         self._patterns = patterns
+        self._removed_patterns = removed
         self._channel = PublishingChannel(amqp_url, name=f"pmp events {app_id}", confirms=False, prepare=self._declare)
         self._has_connected = False
         self._is_closed = False
@@ -122,6 +125,8 @@ class Subscription:
             queue = await self._get_or_create_queue(channel)
             for pattern in self._patterns:
                 await queue.bind(EVENTS, pattern)
+            for pattern in self._removed_patterns:
+                await queue.unbind(EVENTS, pattern)
         except ChannelAccessRefused as error:
             raise NotAuthorised(
                 f"This RabbitMQ user may not receive these events, or may not use the queue {self._queue_name}. "

@@ -24,6 +24,30 @@ pytestmark = pytest.mark.long
 SERVER = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 VARIABLES = {name: value for name, value in os.environ.items() if not name.startswith(("PMP_", "PYTHON"))}
 OWN_PACKAGES = ("messages", "store", "workers")
+MISTAKES = """\
+from pmp_client import Publisher, SyncPublisher
+from pmp_client.events import AccountSuspendedEvent
+from pmp_client.messages.list import ListedTicket
+from pmp_client.messages.ticket import TicketClosed, TicketOpened
+from pmp_client.testing import FakePublisher, FakeSyncPublisher
+
+async def use(sync: SyncPublisher, pmp: Publisher, ticket: TicketOpened) -> None:
+    sync = FakeSyncPublisher()
+    sync.ask(ticket, timeout=1)  # [call-arg]
+    sync.call(ticket).number.upper()
+    sync.call(ticket).numbr  # [attr-defined]
+    sync.call(TicketClosed, {}).number  # [attr-defined]
+    (await pmp.call(TicketOpened, {})).numbr  # [attr-defined]
+    [row.subjct for row in sync.rows(ListedTicket, "tickets")]  # [attr-defined]
+    [row.subjct async for row in pmp.rows(ListedTicket, "tickets")]  # [attr-defined]
+    sync.rows(ListedTicket, "ticket")  # [arg-type]
+    FakePublisher().sent_of(TicketOpened)[0].subjct  # [attr-defined]
+    match next(sync.events("portal.events")):
+        case AccountSuspendedEvent() as event:
+            event.account_id.upper()
+            event.acount_id  # [attr-defined]
+"""
+"""An application in which each mistake is marked with the type checker's error code."""
 
 
 def pip(folder, *words):
@@ -110,15 +134,34 @@ def test_a_type_checker_accepts_the_examples_and_finds_mistakes(application):
     examples = [
         shutil.copy(path, application) for path in committed("examples/*.py") if "pmp_client" in path.read_text()
     ]
-    (application / "wrong.py").write_text(
-        "from pmp_client import SyncPublisher\nSyncPublisher('', app_id='').ask('ticket.opened', timeout=1).state\n"
-    )
+    (application / "wrong.py").write_text(MISTAKES)
     mypy = Terminal([sys.executable, "-m", "mypy", "--python-executable", "venv/bin/python"], application, VARIABLES)
     errors = [line for line in mypy("--strict", "wrong.py", *examples, code=1).splitlines() if ": error:" in line]
-    assert [(line.partition(":")[0], line.split()[-1]) for line in errors] == [
-        ("wrong.py", "[call-arg]"),
-        ("wrong.py", "[attr-defined]"),
+    marked = enumerate(MISTAKES.splitlines(), 1)
+    expected = [(f"wrong.py:{number}", line.split()[-1]) for number, line in marked if "# [" in line]
+    assert [(line.partition(": ")[0], line.split()[-1]) for line in errors] == expected
+
+
+def test_one_except_clause_catches_an_invalid_field_and_pydantics_error_stays(application):
+    program = shutil.copy(ROOT / "tests/installations/invalid_fields_application.py", application)
+    assert Terminal(["venv/bin/python"], application, VARIABLES)(program).splitlines() == [
+        SERVER["version"],
+        "address -",
+        *["address value_error"] * 2,
+        "other extra_forbidden",
+        "last_name string_too_short",
+        "- value_error",
+        "- missing",
     ]
+
+
+def test_a_thread_can_look_up_an_address_after_the_main_thread_has_returned(application):
+    program = (
+        "import asyncio, threading, pmp_client; pmp = pmp_client.SyncPublisher('', app_id=''); "
+        "look_up = lambda _: asyncio.get_running_loop().getaddrinfo('127.0.0.1', None); "
+        "threading.Thread(target=lambda: (threading.main_thread().join(), print(pmp.run(look_up)[0][4][0]))).start()"
+    )
+    assert Terminal(["venv/bin/python"], application, VARIABLES)("-c", program).strip() == "127.0.0.1"
 
 
 async def test_an_application_uses_one_publisher_in_threads_and_forked_workers(application, site):

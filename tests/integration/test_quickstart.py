@@ -15,13 +15,16 @@ from unittest.mock import patch
 
 import pytest
 
+from client.pmp_client import Rejected, SyncPublisher
 from frontends.local.site_file import forget_site_variables
 from messages.envelope import JSON
+from messages.list import ListedTicket
 from messages.sealing_key import SealingKey
 from notifier.folder import read_folder
 from tests.helpers.clock import find_zone_at_noon
 from tests.helpers.repository import ROOT
 from tests.helpers.servers import wait_until
+from tests.helpers.site import example_ticket
 from tests.integration.local_site import END_SECONDS, environment, running
 from workers.client import Publisher
 from workers.factory import now
@@ -116,6 +119,17 @@ def test_the_readme_shows_a_real_reply_and_email(local_site: LocalSite, tmp_path
 def test_the_python_clients_page_runs_twice(local_site: LocalSite) -> None:
     run_page(ROOT / "docs/publishing/python.md", local_site)
     run_page(ROOT / "docs/publishing/python.md", local_site)
+
+
+@pytest.mark.server
+def test_a_portal_reads_an_encrypted_list_page_by_page(local_site: LocalSite) -> None:
+    with SyncPublisher(local_site.variables["PMP_AMQP_URL"], app_id="portal") as pmp:
+        numbers = {pmp.call(example_ticket(f"paged-{number}")).number for number in range(3)}
+        rows = pmp.rows(ListedTicket, "open_tickets", administrator="administrators@example.org", limit=2)
+        assert numbers <= {row.number for row in rows}
+        with pytest.raises(Rejected) as raised:
+            pmp.call(example_ticket("paged-0"))
+    assert raised.value.code == "ticket_exists"
 
 
 @pytest.mark.server

@@ -7,7 +7,8 @@ from urllib.parse import urlsplit
 import aio_pika
 import pytest
 
-from client.pmp_client import BrokerAway, Event, Misconfigured, NotAuthorised, Publisher, SyncPublisher
+from client.pmp_client import BrokerAway, Event, Misconfigured, NotAuthorised, Publisher, SyncPublisher, UnknownKind
+from client.pmp_client.events import AccountRevokedEvent
 from tests.helpers.broker_users import broker_user
 from tests.helpers.site import example_ticket
 from tests.helpers.tcp_proxy import TcpProxy
@@ -49,6 +50,30 @@ async def test_only_matching_events_arrive_with_their_cause(publisher, channel):
     events = publisher.events(QUEUE, "ticket.*")
     assert await anext(events) == Event("ticket.opened", "e1", "m1", "portal", {"ticket_id": "e1"})
     assert await anext(events) == Event("ticket.opened", "e2", None, None, {"ticket_id": "e2"})
+
+
+async def test_a_known_event_has_its_class_and_an_unknown_one_does_not_stop_the_loop(publisher, channel):
+    await announce(channel, "e1", kind="ticket.rated")
+    await publisher.subscribe(QUEUE, "account.revoked")
+    revoked = aio_pika.Message(b'{"account_id": "REG-1"}', message_id="e2", type="account.revoked")
+    await (await channel.get_exchange(EVENTS)).publish(revoked, "account.revoked")
+    events = publisher.events(QUEUE)
+    assert await anext(events) == Event("ticket.rated", "e1", None, None, {"ticket_id": "e1"})
+    assert await anext(events) == AccountRevokedEvent(account_id="REG-1", message_id="e2")
+
+
+async def test_a_removed_pattern_collects_no_more_events(publisher, channel):
+    await announce(channel, "e1")
+    await publisher.subscribe(QUEUE, "account.*")
+    await publisher.unsubscribe(QUEUE, "ticket.*", "never.bound")
+    await announce(channel, "e2")
+    await announce(channel, "e3", kind="account.locked")
+    events = publisher.events(QUEUE)
+    assert [await next_id(events), await next_id(events)] == ["e1", "e3"]
+    with pytest.raises(UnknownKind):
+        publisher.events(QUEUE, "tickets.*")
+    with pytest.raises(UnknownKind):
+        await publisher.subscribe(QUEUE, "tickets.*")
 
 
 async def test_an_event_returns_after_break_or_an_exception_but_not_once_the_next_was_requested(publisher, channel):
@@ -115,7 +140,7 @@ async def test_events_continue_after_an_outage_which_is_logged_once(publisher, c
         proxy.is_away = False
         assert [await waiting, await next_id(events)] == ["e1", "e2"]
     assert raised.value.message_id == "m1"
-    assert [record.name for record in caplog.records].count("pmp.client") == 1
+    assert sum("must wait for RabbitMQ" in record.getMessage() for record in caplog.records) == 1
 
 
 async def test_a_wrong_login_or_queue_name_is_an_error_and_no_endless_wait(channel, amqp_url, rabbitmq):
