@@ -1,8 +1,11 @@
 """A portal stops reading its events."""
 
 import asyncio
+import sqlite3
+from contextlib import closing
 from datetime import timedelta
 
+from store.contract import format_db_timestamp
 from tests.fault.mishaps.stage import Alert, Mishap, all_sent, running
 from tests.helpers.site import example_ticket
 from workers.broker.management import Management, parse_vhost
@@ -29,7 +32,10 @@ async def _stop_reading(stage):
             await asyncio.sleep(0.5)
     _, output, _ = await stage.pmp("status")
     assert "portal.tickets 1 0 ticket.*" in " ".join(output.split())
-    await stage.later(timedelta(minutes=61))
+    # An hour's jump of the clock would make the workers' own queues look late, so the event is made older instead.
+    published_at = format_db_timestamp(stage.now() - timedelta(minutes=61))
+    with closing(sqlite3.connect(stage.site.store, timeout=30)) as database, database:
+        database.execute("UPDATE outbox SET due_at = ? WHERE channel = 'event'", [published_at])
 
 
 async def _delete_the_queue(stage):
