@@ -187,6 +187,8 @@ class ListedAccount(Shown):
     delisted_by: str | None = None
     roster_no: int | None = None
     """With ``delisted_by``, the number of that agency's current roster. Two rosters can have the same date."""
+    listed_by: tuple[str, ...] | None = None
+    """With ``delisted_by``, the other agencies whose current rosters have the user."""
     shared_numbers: tuple[SharedNumber, ...] | None = None
     conflicts: tuple[AccessConflict, ...] | None = None
     specialty: str | None = None

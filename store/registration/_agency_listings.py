@@ -1,7 +1,7 @@
 """Decide what a person's entries on the agencies' lists of authorized staff mean (rules 8 and 97).
 
-For example, an officer is on the list of agency A until a new one drops her. She is then on no list, so an administrator must
-review her account. If she appears on the list of agency B, that review is not needed, and A becomes her former agency.
+For example, an officer is on the list of agency A until a new one drops her. An administrator must then review her account,
+even if agency B lists her, because that list may be outdated. A decision to keep the account then holds while B lists her.
 
 Dates are ISO texts as they are stored, which sort like dates.
 """
@@ -15,12 +15,12 @@ class ListEntry(NamedTuple):
     """One of a person's addresses on the list of one agency."""
 
     agency_key: str
-    listed_on: str
-    """The date of the last list that had the address."""
     dropped_on: str | None
     """None while the address is on the agency's current list."""
     is_reviewed: bool
     """Whether an administrator has kept the account open since the agency's last list."""
+    moved_to: str
+    """The key of the agency whose list had the person when an administrator kept the account open, if any."""
 
 
 class CurrentList(NamedTuple):
@@ -54,29 +54,25 @@ class AgencyUser:
     """The person's entries on all agencies' lists, current or not."""
 
 
-def drop_outdated_entries(entries: Sequence[ListEntry], own_key: str) -> list[ListEntry]:
-    """Leave out other agencies' lists that are older than the last one on which the person's own agency had the person.
-
-    Such a list shows where the person came from, and not where the person went.
-    """
-    own_listed_on = max((entry.listed_on for entry in entries if entry.agency_key == own_key), default="")
-    return [
-        entry
-        for entry in entries
-        if entry.agency_key == own_key or entry.dropped_on or entry.listed_on >= own_listed_on
-    ]
-
-
 def find_unreviewed_drop(user: AgencyUser, lists: Mapping[str, CurrentList]) -> Drop | None:
-    """Return the list that puts an account's eligibility in question. There is none while any current list has its holder."""
-    if any(entry.dropped_on is None for entry in user.entries):
+    """Return the list that puts an account's eligibility in question. There is none while its own agency lists its holder."""
+    present_keys = collect_present_keys(user.entries)
+    if user.agency_key in present_keys:
         return None
+    # While some agency lists the person, only a drop by the own agency counts.
+    entries = [entry for entry in user.entries if entry.agency_key == user.agency_key or not present_keys]
     # Only the last drop counts, because an earlier one is that of a former address or a former agency.
-    last_dropped_on = max((entry.dropped_on or "" for entry in user.entries), default="")
-    for entry in sorted(user.entries, reverse=True):
-        if entry.dropped_on == last_dropped_on and not entry.is_reviewed:
+    last_dropped_on = max((entry.dropped_on or "" for entry in entries), default="")
+    for entry in sorted(entries, reverse=True):
+        if entry.dropped_on == last_dropped_on and not entry.is_reviewed and entry.moved_to not in present_keys:
             return Drop(last_dropped_on, entry.agency_key)
-    return Drop(lists[user.agency_key].sent_on, user.agency_key) if is_omitted(user, lists) else None
+    is_unlisted = not present_keys and is_omitted(user, lists)
+    return Drop(lists[user.agency_key].sent_on, user.agency_key) if is_unlisted else None
+
+
+def collect_present_keys(entries: Iterable[ListEntry]) -> set[str]:
+    """Return the agencies whose current lists have the person."""
+    return {entry.agency_key for entry in entries if entry.dropped_on is None}
 
 
 def is_omitted(user: AgencyUser, lists: Mapping[str, CurrentList]) -> bool:
@@ -87,7 +83,7 @@ def is_omitted(user: AgencyUser, lists: Mapping[str, CurrentList]) -> bool:
 
 def list_former_agencies(entries: Sequence[ListEntry], own_key: str) -> dict[str, str]:
     """Return the date on which each agency dropped a person who went to another one. ``own_key`` is the agency on the form."""
-    present_keys = {entry.agency_key for entry in entries if entry.dropped_on is None}
+    present_keys = collect_present_keys(entries)
     if own_key in present_keys:
         return {}
     last_drops = _find_last_drops(entry for entry in entries if entry.agency_key not in present_keys)

@@ -1,6 +1,5 @@
 """Rule 8: a roster decides who may retrieve reports, and is never replaced by accident."""
 
-from contextlib import nullcontext
 from datetime import timedelta
 
 import pytest
@@ -79,10 +78,8 @@ async def test_an_officers_account_shows_the_agency_badge_and_accepted_terms(por
         assert ", accepted on " in page.text
 
 
-@pytest.mark.parametrize(("listed_days_ago", "is_eligible"), [(400, False), (0, True)], ids=["came from", "went to"])
-async def test_another_agency_s_roster_counts_unless_it_is_older_than_the_own_listing(
-    portal, listed_days_ago, is_eligible
-):
+@pytest.mark.parametrize("listed_days_ago", [400, 0])
+async def test_another_agency_s_roster_is_only_shown_to_the_administrator(portal, listed_days_ago):
     examiner = await with_case(portal, "Medical Examiner")
     await portal.does(
         ApprovalAgencyListReceived, administrator=ADMINISTRATOR, agency="Another Office", official_name="Sam Chief",
@@ -91,8 +88,9 @@ async def test_another_agency_s_roster_counts_unless_it_is_older_than_the_own_li
     )  # fmt: skip
     await drop(portal, examiner)
     admin = await (await portal.browser(await portal.person(ADMIN))).open("/admin/today")
-    assert (examiner.name in admin.text) is not is_eligible
+    assert examiner.name in admin.text
+    assert "on the roster of Another Office" in (await admin.open(f"/admin/accounts/{examiner.id}")).text
     patient = {"first_name": "Odalys", "last_name": "Larch", "date_of_birth": BORN_ON}
     search = {"requester": examiner.id, "case_number": "C-1", "date_of_death": portal.today, "patient": patient}
-    with nullcontext() if is_eligible else pytest.raises(Refused, match="eligibility_unconfirmed"):
+    with pytest.raises(Refused, match="eligibility_unconfirmed"):
         await portal.does(HistoryRequested, request_id="R-1", **search)

@@ -185,6 +185,50 @@ async def test_only_a_newer_roster_of_the_last_agency_reopens_a_decision(bench):
     assert await listed(bench, NOT_ON_ROSTER) == ["JO: not on the roster dated June 21, 2026 (Other Police)"]
 
 
+@pytest.mark.parametrize("agency", ["Example Police", "Example PD"])
+async def test_a_drop_by_the_own_agency_needs_a_decision_whatever_another_lists(bench, agency):
+    await import_user(bench, agency=agency)
+    await send_roster(bench, "jo")
+    await send_roster(bench, "jo", agency="Other Police")
+    await send_roster(bench, agency="Other Police")
+    assert await tasks(bench) == []
+    await move(bench, "second")
+    await send_roster(bench, "second", agency="Other Police")
+    await send_roster(bench)
+    task = "JO: not on the roster dated June 20, 2026 (Example Police), but listed by Other Police"
+    assert (await tasks(bench), await listed(bench, NOT_ON_ROSTER)) == (["JO"], [task])
+
+
+@pytest.mark.parametrize("ending", ["leaves the new agency", "returns and leaves again"])
+async def test_a_confirmed_transfer_holds_while_the_new_agency_lists_the_officer(bench, ending):
+    await import_user(bench)
+    await send_roster(bench, "jo")
+    await send_roster(bench)
+    await send_roster(bench, "jo", agency="Other Police")
+    assert await keep(bench) == DONE
+    await send_roster(bench)
+    await send_roster(bench, "jo", agency="Other Police")
+    assert await tasks(bench) == []
+    if ending == "leaves the new agency":
+        await send_roster(bench, "jo", agency="Third Police")
+        await send_roster(bench, agency="Other Police")
+    else:
+        await send_roster(bench, "jo")
+        await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
+async def test_a_decision_before_another_roster_confirms_no_transfer(bench):
+    await import_user(bench)
+    await send_roster(bench, "jo")
+    await send_roster(bench)
+    await keep(bench)
+    await send_roster(bench, "jo", agency="Other Police")
+    assert await tasks(bench) == []
+    await send_roster(bench)
+    assert await tasks(bench) == ["JO"]
+
+
 @pytest.mark.parametrize(("days_to_go_live", "ending"), [(None, "kept"), (-100, "listed"), (20, "closed")])
 async def test_an_imported_officer_without_a_roster_is_a_task_after_30_days(bench, days_to_go_live, ending):
     if days_to_go_live:

@@ -171,9 +171,9 @@ async def test_a_move_to_another_agencys_roster_closes_earlier_reports(office, r
     await get_report(office, role, "EARLIER")
     for roster in rosters:
         await send_roster(*roster)
-    if rosters == [(OWN, False)]:
-        assert await reopen(office, "EARLIER") == "eligibility_unconfirmed"
-        await office.send(AccountEligibilityKept(account_id="KIM", **BY))
+    if (OWN, False) in rosters and (OWN, True) not in rosters:
+        assert await reopen(office, "EARLIER") == (code or "eligibility_unconfirmed")
+        assert await office.send(AccountEligibilityKept(account_id="KIM", **BY)) == DONE
     await get_report(office, role, "LATER")
     assert (await reopen(office, "EARLIER"), await reopen(office, "LATER")) == (code, None)
 
