@@ -5,8 +5,8 @@ and views, and audits themselves.
 """
 
 import json
-from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
-from dataclasses import dataclass
+from collections.abc import Awaitable, Callable, Iterable, Iterator, Mapping, Sequence
+from dataclasses import dataclass, replace
 from datetime import datetime
 from typing import Any, Final, Literal, NamedTuple, cast
 
@@ -26,6 +26,7 @@ _USER_STATEMENTS: Final = (
     "searches.refusals_by",
     "searches.queries_by",
     "searches.audits_by",
+    "searches.decisions_by",
     "views.by_viewer",
     "views.by_delegates",
 )
@@ -62,7 +63,8 @@ class Search:
     patient_id: str = ""
     """The patient of a query, or the patient by whom this entry was found."""
     view: str = ""
-    """Where the user saw the patient of a query, as a ``views.ViewKind``. It is empty for the user's own lists."""
+    """Where the user saw the patient of a query, as a ``views.ViewKind``, or else "denial" or "take_back". It is empty
+    for the user's own lists."""
     operator: str = ""
     """The operator of a command that read the database. Such an entry has no message, and the ``seq`` 0."""
 
@@ -164,13 +166,19 @@ async def _find_step(tx: Transaction, span: Span, start_queries: Sequence[_Start
 
 async def by_key(tx: Transaction, key: str, span: Span) -> list[Search]:
     """Return the entries in which a patient with this key was released, offered as a choice, queried or viewed."""
-    statements = ("searches.releases_of", "searches.offers_of", "searches.queries_of", "views.of_key")
+    statements = (
+        "searches.releases_of",
+        "searches.offers_of",
+        "searches.queries_of",
+        "searches.decisions_of",
+        "views.of_key",
+    )
     return await _run_queries(tx, statements, span, key=key)
 
 
 async def by_birth_date(tx: Transaction, born_on: str, span: Span) -> list[Search]:
     """Return the searches in which a user typed this birth date, and the views of such searches."""
-    statements = ("views.born_on", "searches.requests_born_on", "searches.audits_born_on")
+    statements = ("views.born_on", "searches.requests_born_on", "searches.audits_born_on", "searches.decisions_born_on")
     return await _run_queries(tx, statements, span, born_on=born_on)
 
 
@@ -179,8 +187,37 @@ async def _run_queries(tx: Transaction, statements: Iterable[str], span: Span, *
     searches: list[Search] = []
     for statement in statements:
         rows = await tx.rows(statement, **collect_parameters(statement, span, **values))
-        searches += map(_read_search, rows)
+        if statement.startswith("searches.decisions_"):
+            searches += [entry for row in rows for entry in _read_decisions(row) if entry.asked_at >= span.from_at]
+        else:
+            searches += map(_read_search, rows)
     return [search for search in searches if search.place < (span.to_at, span.before_seq)]
+
+
+def _read_decisions(row: Row) -> Iterator[Search]:
+    """Yield the decision on an investigator's request, and its take-back. That is the investigator's, as it has no author."""
+    request = dict(cast("Mapping[str, Any]", row))
+    details = {
+        name: request.get(name, "")
+        for name in ("criteria", "other_names", "animal", "subject", "case_number", "patient_id")
+    }
+    released_ids = () if details["patient_id"] else tuple(json.loads(row["patient_ids"]))
+    decision = Search(
+        asked_at=parse_timestamp(row["decided_at"]),
+        seq=row["decided_seq"] or 0,
+        act="query",
+        view="denial" if row["state"] == "denied" and not row["taken_back_at"] else "approval",
+        requester_id=row["decided_by"],
+        reason=row["decision_reason"],
+        patient_ids=released_ids,
+        **details,
+    )
+    yield decision
+    if row["taken_back_at"]:
+        taken_back = replace(
+            decision, view="take_back", requester_id=row["requester_id"], reason=row["take_back_reason"]
+        )
+        yield replace(taken_back, asked_at=parse_timestamp(row["taken_back_at"]), seq=0)
 
 
 def _read_search(row: Row) -> Search:

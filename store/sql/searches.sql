@@ -1,4 +1,4 @@
--- Rule 124. The columns of each query are fields of ``Search``, except collected_pages. It reads from :from_at to :to_at, both included.
+-- Rule 124. The columns of most queries are fields of ``Search``, except collected_pages. It reads from :from_at to :to_at, both included.
 -- A page of a user's searches ends within :to_at, before the message :before_seq.
 
 -- name: note_audit
@@ -159,6 +159,24 @@ SELECT asked_at, seq, 'request' AS act, requester_id, on_behalf_of, state, audie
     reason, patient_ids
 FROM history_requests
 WHERE criteria <> '' AND CAST(nullif(criteria, '') AS json) ->> 'date_of_birth' = :born_on AND asked_at BETWEEN :from_at AND :to_at
+
+-- name: decisions_by
+-- Each "decisions" query returns the decided requests, whose decision or take-back may be in the period.
+SELECT * FROM history_requests
+WHERE requester_id = :account_id AND decided_at <= :to_at AND coalesce(taken_back_at, decided_at) >= :from_at
+
+-- name: decisions_of
+SELECT q.*, r.patient_id FROM history_releases AS r CROSS JOIN history_requests AS q
+WHERE r.patient_id >= :key AND r.patient_id < :key || 'g' AND r.case_number <> '' AND q.request_id = r.request_id
+    AND q.decided_at || '' <= :to_at
+
+-- name: decisions_born_on sqlite
+SELECT * FROM history_requests
+WHERE criteria <> '' AND json_extract(criteria, '$.date_of_birth') = :born_on AND decided_at || '' <= :to_at
+
+-- name: decisions_born_on postgres
+SELECT * FROM history_requests
+WHERE criteria <> '' AND CAST(nullif(criteria, '') AS json) ->> 'date_of_birth' = :born_on AND decided_at || '' <= :to_at
 
 -- name: audits_born_on
 SELECT asked_at, seq, act, requester_id, criteria, reason FROM search_audits

@@ -10,6 +10,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, replace
 from datetime import date, datetime
 from itertools import chain
+from typing import Any
 
 from handlers.history.auditing.treating import numbers_in_fills
 from handlers.history.contents.completeness import assess_completeness
@@ -107,7 +108,8 @@ async def _load_users(tx: Transaction, searches: Sequence[Search]) -> dict[str, 
         user_ids.update((search.requester_id, search.on_behalf_of, _get_audited_user_id(search)))
     users = {}
     for user_id in sorted(user_ids):
-        account = await accounts.get(tx, user_id)
+        # A decision on an investigator's request names its administrator by address.
+        account = await (accounts.find_by_address if "@" in user_id else accounts.get)(tx, user_id)
         if account:
             users[user_id] = account
     return users
@@ -158,28 +160,31 @@ def _describe_search(
     supervisor = users.get(search.on_behalf_of)
     # If an operator made the search, the user has attested to nothing, and needs no fill to explain it.
     operator = search.operator or origin.operator
-    is_attested = _needs_attestation(search) and not operator
+    optional: dict[str, Any] = {
+        "on_behalf_of": search.on_behalf_of,
+        "case_number": search.case_number,
+        "reason": search.reason,
+        "is_attested": _needs_attestation(search) and not operator,
+        "needs_approval": search.act == "request" and search.audience == "investigator",
+        "view": search.view,
+        "sender": origin.sender,
+        "operator": operator,
+    }
     return AuditedSearch(
         at=search.asked_at,
         act=_classify_action(search),
         outcome=_get_outcome(search),
-        requester=search.requester_id,
+        requester=user.account_id if user else search.requester_id,
         requester_name=user.name if user else None,
         role=user.role if user else None,
-        on_behalf_of=search.on_behalf_of or None,
         on_behalf_of_name=supervisor.name if supervisor else None,
         names=tuple(_list_searched_names(search, patients)),
         animal=Animal.model_validate_json(search.animal) if search.animal else None,
         chosen=_list_chosen_persons(search),
         subject=_name_subject(search, users),
-        case_number=search.case_number or None,
-        reason=search.reason or None,
-        is_attested=is_attested or None,
         own_fills=None if operator else own_fills,
-        view=search.view or None,
-        sender=origin.sender or None,
-        operator=operator or None,
         operator_id=build_operator_id(operator) if operator else None,
+        **{name: value or None for name, value in optional.items()},
     )
 
 
@@ -194,7 +199,7 @@ def _get_outcome(search: Search) -> str | None:
 
 
 def _list_searched_names(search: Search, patients: Sequence[LoadedPatient]) -> list[Similar]:
-    has_only_id = search.act == "query" and search.patient_id
+    has_only_id = search.act == "query" and search.patient_id and not search.subject
     return _describe_queried_patient(search, patients) if has_only_id else typed_names(search)
 
 

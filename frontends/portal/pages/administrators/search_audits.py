@@ -44,7 +44,9 @@ _VIEW_LABELS: Final = {
     "match": "Viewed the patient’s record in patient matching",
     "match_search": "Searched patient matching",
     "alert": "Viewed a patient alert",
-    "approval": "Approved an investigator’s request for the patient",
+    "approval": "Approved an investigator’s request",
+    "denial": "Denied an investigator’s request",
+    "take_back": "The approval of this user’s request was taken back",
     "request": "Saw the patient in another user’s request",
 }
 
@@ -209,6 +211,8 @@ def _render_audit(context: RequestContext, title: str, answer: Answer, **variabl
 def _describe_search(search: AuditedSearch) -> str:
     """Describe an audit entry. Its outcome is the code of a rejection, or else the state of the request."""
     action = _VIEW_LABELS.get(search.view or "") or _ACTION_LABELS[search.act]
+    if search.needs_approval:  # Its outcome is today's state, which did not hold at the entry's time.
+        return "Requested a report"
     if not search.outcome:
         return action
     if search.act == "refused":
