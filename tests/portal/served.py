@@ -113,10 +113,10 @@ class ServedSite:
 
 
 @asynccontextmanager
-async def served_site(folder, chromium, *, is_in_process=False):
-    """Provide the site that `pmp up` runs in this folder, or a portal in this process."""
+async def served_site(folder, chromium, *, is_in_process=False, **options):
+    """Provide the site that `pmp up` runs in this folder, or a portal in this process with the options of ``portal_in``."""
     async with AsyncExitStack() as stack:
-        people, env = await (_in_process if is_in_process else _beside_pmp_up)(stack, folder)
+        people, env = await (_in_process if is_in_process else _beside_pmp_up)(stack, folder, **options)
         stack.push_async_callback(write_sheets, chromium)
         yield ServedSite(people, chromium, stack, folder, env)
 
@@ -132,10 +132,10 @@ async def _beside_pmp_up(stack, folder):
     return People(Site(settings, publisher, real_time), folder / ".local/mail"), env
 
 
-async def _in_process(stack, folder):
+async def _in_process(stack, folder, **options):
     listening, stopping = open_listener("127.0.0.1:0", "portal"), asyncio.Event()
     portal = await stack.enter_async_context(
-        portal_in(folder, portal_url=f"http://127.0.0.1:{listening.getsockname()[1]}")
+        portal_in(folder, portal_url=f"http://127.0.0.1:{listening.getsockname()[1]}", **options)
     )
     stack.push_async_callback(asyncio.wait_for, asyncio.create_task(serve(portal.app, listening, stopping)), None)
     stack.callback(stopping.set)
