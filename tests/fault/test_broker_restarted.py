@@ -35,6 +35,7 @@ async def postgres_site(rabbitmq: Broker, fresh_postgres_url: str, tmp_path: Pat
         await site.stop_all()
 
 
+@pytest.mark.release_except("kill")
 @pytest.mark.parametrize("signal_name", ["stop", "kill"])
 async def test_a_broker_that_goes_away_under_load_loses_nothing(
     file_site: SubprocessSite, postgres_site: SubprocessSite, rabbitmq: Broker, signal_name: str

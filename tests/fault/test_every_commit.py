@@ -77,6 +77,7 @@ async def check_every_fault(play, work):
     return clean
 
 
+@pytest.mark.release_except("approval", "dispensation", "ticket")
 @pytest.mark.parametrize("name", MESSAGES)
 async def test_a_message_takes_effect_once_whatever_fails(name, play, tmp_path):
     await create_site(tmp_path, bring_people)

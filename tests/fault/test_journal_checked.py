@@ -103,6 +103,7 @@ async def test_a_power_cut_is_found_also_behind_later_notes(checked, rabbitmq, i
     assert (await checked.site.pmp("prove"))[0] == 0
 
 
+@pytest.mark.release
 async def test_a_new_journal_that_is_shorter_than_the_old_one_is_found_at_once(checked):
     await declare_journal(checked.site)
     await age_journal(checked.site)
@@ -140,6 +141,7 @@ async def test_a_whole_journal_is_no_risk_after_a_new_connection(checked):
     assert code == 2, "the journal still exists"
 
 
+@pytest.mark.release
 async def test_a_journal_that_drops_what_followed_the_backup_asks_for_a_new_one(checked):
     small = {**JOURNAL_ARGUMENTS, "x-max-length-bytes": 30_000, "x-stream-max-segment-size-bytes": 10_000}
     async with connected(checked.site.amqp_url, 10) as connection, connection.channel() as channel:
@@ -175,12 +177,14 @@ async def test_a_journal_that_confirms_nothing_is_blamed_unless_the_whole_broker
     assert await checked.failing() == []
 
 
+@pytest.mark.release
 async def test_a_command_ends_and_names_the_refusal_that_repeats(checked):
     settings = ConsumerSettings(JOURNAL, reconnect_seconds=0, refusals_max=3)
     with pytest.raises(BrokerAway, match="3 times in a row: NOT_FOUND"):
         await QueueConsumer(checked.site.amqp_url, settings, None, checked.check.failures).run()
 
 
+@pytest.mark.release
 @pytest.mark.parametrize("is_lost", [False, True])
 async def test_a_record_with_an_unknown_key_stands_only_for_itself(checked, monkeypatch, is_lost):
     await declare_journal(checked.site)

@@ -24,6 +24,7 @@ from workers.recovery import lost_commit_check
 from workers.startup import process
 
 
+@pytest.mark.release_except("1")
 @pytest.mark.parametrize("later_commits", [0, 1, 3])
 async def test_a_worker_that_never_saw_the_lost_commits_reports_them(primary, later_commits):
     """With three later commits, the database's numbers are ahead of the lost ones again."""
@@ -70,6 +71,7 @@ async def test_a_burst_is_read_only_after_a_change_of_server(primary, monkeypatc
     assert await standby.alerts() == alerts
 
 
+@pytest.mark.release
 async def test_old_record_ids_are_forgotten_without_a_false_alert(primary, monkeypatch):
     monkeypatch.setattr(comparison, "_IDS_KEPT", 1)
     for name in "abcd":
@@ -92,6 +94,7 @@ async def test_a_database_that_was_not_used_since_gets_the_lost_rows_back(primar
     assert await standby.alerts() == []
 
 
+@pytest.mark.release
 async def test_rows_that_an_interrupted_recovery_restored_are_not_later_work(primary):
     standby = await primary.standby()
     await primary.open_ticket("a")
@@ -222,6 +225,7 @@ async def test_the_recovery_reports_what_it_cannot_repeat(primary):
     }
 
 
+@pytest.mark.release
 async def test_the_alert_ends_even_if_the_journal_has_lost_the_evidence(primary):
     standby = await primary.standby()
     await primary.open_ticket("lost")

@@ -247,6 +247,7 @@ async def test_a_lost_sanction_or_end_of_a_link_takes_effect_unless_it_was_resto
     await assert_intact(standby)
 
 
+@pytest.mark.release
 async def test_a_lost_sanction_of_a_shared_license_number_suspends_only_its_holder(primary):
     shared = {"credential": "license", "number": "012345"}
     for name in ("kim", "sam"):
@@ -262,6 +263,7 @@ async def test_a_lost_sanction_of_a_shared_license_number_suspends_only_its_hold
     assert await standby.column("SELECT account_id FROM accounts WHERE state = 'suspended'") == ["kim"]
 
 
+@pytest.mark.release
 async def test_a_lost_list_that_was_on_hold_suspends_nobody(primary):
     names = [f"doctor{number}" for number in range(10)]
     for number, name in enumerate(names):
@@ -354,6 +356,7 @@ async def test_an_interrupted_recovery_does_not_take_its_own_commits_for_later_w
     assert await standby.column(acts) == await primary.column(acts)
 
 
+@pytest.mark.release
 async def test_a_job_is_later_work_but_restores_no_access_and_a_sign_in_is_no_work(primary):
     next_week = (factory.now() + timedelta(days=7)).date().isoformat()
     await open_accounts(primary, ann="active", bob="active", cy="active")
@@ -425,6 +428,7 @@ async def test_lost_searches_are_audited_and_rejected_files_are_followed_up(any_
     await assert_intact(standby)
 
 
+@pytest.mark.release
 async def test_accepted_records_are_recovered_although_their_submitter_was_removed_since(primary):
     for number in (1, 2, 3):
         await register(primary, f"first-{number}", number, [primary.site.user] if number != 3 else [])
@@ -479,6 +483,7 @@ async def test_later_voids_and_revisions_find_their_recovered_records_under_anot
     assert supplies == [("3", 5), ("4", 7), ("5", 10)]
 
 
+@pytest.mark.release
 async def test_the_operator_learns_of_later_attempts_that_failed_only_because_of_the_loss(primary):
     await open_account(primary.store, "kim", OFFICER)
     case = {"account_id": "kim", "case_number": "C-2"}

@@ -22,6 +22,7 @@ def list_open_alerts(alerts):
     return {name: text for name, text in alerts.items() if name != "mail_held"}
 
 
+@pytest.mark.release_except("postgres-1")
 @pytest.mark.parametrize("seed", [1, 2])
 async def test_no_alert_stays_after_restarts(seed, site, rabbitmq):
     chance = random.Random(seed)

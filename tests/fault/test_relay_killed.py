@@ -58,6 +58,7 @@ async def test_a_relay_killed_before_its_mark_forgets_no_mail(site: SubprocessSi
         assert len(set(arrived)) == MAILS
 
 
+@pytest.mark.release_except("postgres-40")
 @pytest.mark.parametrize("received", [1, 40, 113])
 async def test_a_relay_killed_in_mid_turn_doubles_what_was_under_way_alone(site: SubprocessSite, received: int) -> None:
     """Of hundreds of mails of one turn, over six connections: at most six arrive twice, under their old ids."""

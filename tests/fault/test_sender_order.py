@@ -18,6 +18,7 @@ STEPS = [
 ]
 
 
+@pytest.mark.release_except("postgres-killed", "postgres-frozen")
 @pytest.mark.parametrize("fault", ["none", "killed", "frozen"])
 async def test_the_last_step_wins_with_three_workers(site, fault):
     def has_settled(count):

@@ -1,6 +1,7 @@
 """Mark the tests that need a server, and add ``pytest --serverless``, which runs without servers and optional tools."""
 
 import os
+import re
 
 import pytest
 
@@ -9,6 +10,7 @@ from tests.helpers.tools import PACKAGES
 _LEFT_OUT = ("server", "tool")
 _SERVER_FIXTURES = {"rabbitmq", "say"}  # A test that starts its own server needs ``say`` for it.
 _REFUSED_PROGRAMS = {*PACKAGES, "apt-get", "npm", "setsid"}  # Every private server starts through setsid.
+_NEEDS_BOTH_DATABASES = re.compile("upgrade|commit|lost_decisions|worker_killed|/test_store_|/test_ownership")
 _REFUSAL = """#!/bin/sh
 echo "--serverless refused ${0##*/}. Give this test the mark server or tool." | tee -a "${0%/*}/refusals" >&2
 exit 1
@@ -17,6 +19,25 @@ exit 1
 
 def pytest_addoption(parser):
     parser.addoption("--serverless", action="store_true", help="deselect the tests marked server or tool")
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_pycollect_makeitem():
+    """Give the mark ``release`` to each row of a table whose ID fits none of the patterns of its usual rows."""
+    rows = yield
+    if isinstance(rows, list) and len(rows) > 1 and (patterns := _find_usual_patterns(rows)):
+        usual_rows = [[row for row in rows if re.search(pattern, row.callspec.id)] for pattern in patterns]
+        assert all(usual_rows), f"A pattern of release_except fits no row of {rows[0].originalname}."
+        for row in set(rows).difference(*usual_rows):
+            row.add_marker(pytest.mark.release)
+    return rows
+
+
+def _find_usual_patterns(rows):
+    if mark := rows[0].get_closest_marker("release_except"):
+        return mark.args
+    is_on_both = "rabbitmq" in rows[0].fixturenames and set(map(_uses_postgres, rows)) == {True, False}
+    return ["postgres"] if is_on_both and not _NEEDS_BOTH_DATABASES.search(rows[0].nodeid) else []
 
 
 @pytest.hookimpl(tryfirst=True)  # before -m reads the marks

@@ -33,6 +33,7 @@ CHANGED_NOTICES = {
 }  # fmt: skip
 
 
+@pytest.mark.release_except("sqlite", "format1$", f"{STORES[-1]}$")
 @pytest.mark.parametrize("name", STORES)
 async def test_the_unfinished_work_of_a_release_is_finished(name, empty_store_url, amqp_url, tmp_path):
     # Release 0.17.0 itself refuses the old sealing, and a reply queue that RabbitMQ named.

@@ -532,6 +532,7 @@ async def forget_statuses(registry, status=None):
         await change(registry.store, f"INSERT INTO treatment_statuses VALUES ('{CLINIC}', '', '{status}')")
 
 
+@pytest.mark.release_except("-None$")
 @pytest.mark.long
 @pytest.mark.parametrize("status", [None, "typed", "denied"])
 @pytest.mark.parametrize(

@@ -178,6 +178,7 @@ async def correct_in_steps(office, spellings, remedy="revise"):
                 await report(office, day, patient, status, quantity=str(quantity))
 
 
+@pytest.mark.release_except("three steps", "second taken back", "void first-sex, birth date")
 @pytest.mark.long
 @pytest.mark.parametrize(
     "spellings",
@@ -196,6 +197,7 @@ async def test_everything_follows_a_chain_of_corrections(office, spellings, reme
     assert await describe_nora(office) == FOLLOWED
 
 
+@pytest.mark.release_except("revise-", "void first-via stranger", "void first-mother")
 @pytest.mark.long
 @pytest.mark.parametrize(
     "spellings",

@@ -114,6 +114,12 @@ def list_histories(patients):
     return list(product((0, 9), product((False, True), repeat=patients), (1, -1)))
 
 
+@pytest.mark.release_except(
+    "newest first-0-.False, False.-1",
+    "rebuild-9-.False, False.--1",
+    "newest first-9-.False, False, False.-1",
+    "oldest first-0-.True, False, False.--1",
+)
 @pytest.mark.parametrize(
     ("undo", "days_apart", "views", "step"),
     [

@@ -8,6 +8,7 @@ import pytest
 from tests.fault.enumerations.harness import run_enumeration
 
 
+@pytest.mark.release_except("pharmacy_file", "ticket")
 @pytest.mark.parametrize("message", ["registration", "approval", "pharmacy_file", "ticket", "audit"])
 async def test_a_message_takes_effect_once(site, message):
     await run_enumeration(site, "messages", message)

@@ -261,6 +261,7 @@ async def restore_branch(site, backup, through=""):
     return name, {finding.code: finding.text for finding in findings}
 
 
+@pytest.mark.release_except("idle-idle", "idle-message", "audit-audit")
 @pytest.mark.long
 @pytest.mark.parametrize("first", ["idle", "message", "backlog", "audit"])
 @pytest.mark.parametrize("last", ["idle", "message", "backlog", "audit"])
