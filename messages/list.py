@@ -29,6 +29,7 @@ from messages.lists.terms import ListedTerms
 from messages.lists.today import TodaySection
 from messages.message import Day, Email, Line, Message, OrBlank, Reference, ShortLine, Timestamp, codes, person
 from messages.registration import Applicant, FilePart, PartNumber
+from messages.results import RecordKey
 from messages.rights import allow
 from messages.values.formats import Format
 
@@ -478,7 +479,7 @@ class OpenError(Shown):
     """A rejected record that has not been corrected yet (rule 47).
 
     The first five fields are used to match its correction. A field that was itself invalid is empty, and matches any
-    value. Each item of ``faults`` is a ReportedFault.
+    value. ``key`` has them as the other lists do, with the quantity. Each item of ``faults`` is a ReportedFault.
 
     If ``problem`` is ``failed_file``, the row stands for a whole file. ``missing_records`` has the first 50 of the
     ``missing_total`` records that it awaits. ``awaits_file`` is true if it also awaits records that could not be read.
@@ -492,6 +493,7 @@ class OpenError(Shown):
     filled_on: str
     fill_number: str
     partial_fill: str
+    key: RecordKey | None = None
     transaction: str
     file_name: str
     reported_on: Day

@@ -18,6 +18,7 @@ from messages.asap.table import get_segment_fields
 from messages.asap.validation_errors import Fault
 from messages.dispensation import Prescriber, Record
 from messages.dispensation_details import Asap, Ingredient
+from messages.flawed_records import Flaw
 from messages.message import Part
 
 VERSION = "5.0"
@@ -28,6 +29,17 @@ _BLANK: Mapping[str, Sequence[str]] = MappingProxyType(
     {name: (name, *[""] * len(get_segment_fields(VERSION)[name])) for name in get_segment_fields(VERSION)}
 )
 _ASAP_NAME = re.compile(r"\b(?:PHA|PAT|DSP|PRE|CDI|AIR|TH)[0-9]{2}\b|\bCDI\b")
+_INDEX: Final = re.compile(r"(?<=\.)[0-9]+(?=\.)")
+_JSON_VALUES: Final = {
+    **{f"DSP01 = {code}": f"status = {status}" for status, code in _STATUSES.items()},
+    "00 (new), 01 (revise) or 02 (void)": "new, revise or void",
+    "TH05 and TH06": "created_at, or the timestamp property",
+    "CCYYMMDD": "YYYY-MM-DD",
+    "HHMMSSZ": "HH:MM:SSZ",
+    "Segment ": "Record ",
+}
+"""How the advice for files reads for JSON."""
+_ASAP_VALUE: Final = re.compile("|".join(map(re.escape, _JSON_VALUES)))
 
 
 class _AsapField(NamedTuple):
@@ -61,15 +73,28 @@ def to_segments(record: Record) -> RecordSegments:
     """
     segments = {name: list(_BLANK[name]) for name in ("PAT", "DSP", "AIR")}
     _write_fields(_RECORD_FIELD_MAP, vars(record), segments)
+    cdi = tuple(to_segment("CDI", vars(ingredient), Ingredient) for ingredient in record.ingredients or ())
+    for flaw in record.as_sent.flaws if record.as_sent else ():
+        name, ingredient = locate_flaw(flaw)
+        segment = segments.get(name[:-2]) if ingredient is None else cdi[ingredient]
+        if segment and not flaw.is_text_field:  # It has a placeholder.
+            segment[int(name[-2:])] = flaw.text
     return RecordSegments(
         pat=segments["PAT"],
         dsp=segments["DSP"],
-        cdi=tuple(to_segment("CDI", vars(ingredient), Ingredient) for ingredient in record.ingredients or ()),
+        cdi=cdi,
         air=None if record.additional is None else segments["AIR"],
     )
 
 
-def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) -> Sequence[str]:
+def locate_flaw(flaw: Flaw) -> tuple[str, int | None]:
+    """Return a flaw's ASAP field and the index of its ingredient, or else its JSON path."""
+    index = _INDEX.search(flaw.field)
+    name = _ASAP_NAMES.get(_INDEX.sub("{}", flaw.field))
+    return name or flaw.field, int(index[0]) if name and index else None
+
+
+def to_segment(segment: str, values: Mapping[str, object], model: type[Part]) -> list[str]:
     """Return a part of a record that is a segment of its own: a dispenser, a prescriber or an ingredient."""
     segments = {segment: list(_BLANK[segment])}
     _write_fields(_build_field_map(model), values, segments)
@@ -83,8 +108,8 @@ def normalize_strings[P: Part](part: P) -> P:
 
 def _normalize_model[P: Part](part: P, field_map: _FieldMap) -> P:
     updates: dict[str, Any] = {}
-    for name, value in vars(part).items():
-        target = field_map[name]
+    for name, target in field_map.items():
+        value = getattr(part, name)
         if isinstance(target, _AsapField):
             if target.is_text and isinstance(value, str):
                 updates[name] = normalize_value(target.name, value)
@@ -110,7 +135,7 @@ def translate_to_json_names(fault: Fault) -> Fault:
         fault,
         segment=None,
         field=fault.field and _ASAP_NAME.sub(json_name, fault.field),
-        for_vendor=_ASAP_NAME.sub(json_name, fault.for_vendor).replace("Segment ", "Record ", 1),
+        for_vendor=_ASAP_NAME.sub(json_name, _ASAP_VALUE.sub(lambda match: _JSON_VALUES[match[0]], fault.for_vendor)),
     )
 
 
@@ -189,3 +214,4 @@ JSON_NAMES: Mapping[str, str] = MappingProxyType(
     {"CDI": _INGREDIENTS, **dict(_list_json_names(_build_field_map(Record)))}
 )
 """The JSON path of each ASAP field. For ingredients, it has ``{}`` in place of the index."""
+_ASAP_NAMES: Final = {path: name for name, path in JSON_NAMES.items() if path != _INGREDIENTS}

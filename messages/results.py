@@ -174,6 +174,8 @@ class RecordWarning(Result):
 
     check: str
     """The ID of the validation check, such as `R15`."""
+    check_id: str | None = None
+    """The ID with its variant, if it has one, such as `R29.void`."""
     field: str | None
     text: str
     for_vendor: str
@@ -187,11 +189,24 @@ class RecordVerdict(Result):
     warnings: tuple[RecordWarning, ...] = ()
 
 
+class RecordKey(Result):
+    """What identifies a record. In the key of a rejected record, a value that is or may be wrong is absent."""
+
+    dispenser: str | None = None
+    prescription_number: str | None = None
+    filled_on: date | None = None
+    fill_number: int | None = None
+    quantity: str | None = None
+    partial_fill: int | None = None
+
+
 class ReportedFault(Result):
     """A validation error or warning in a file or a list of records. It never identifies a patient."""
 
     check: str
     """The ID of the validation check, such as `R17`."""
+    check_id: str | None = None
+    """The ID with its variant, if it has one, such as `R17.prescriber`. Reports from before 0.19.0 lack it, and `key`."""
     severity: Severity
     """`file`: nothing was stored. `error`: this record was rejected. `warning`: it was stored."""
     segment: str | None
@@ -201,6 +216,8 @@ class ReportedFault(Result):
     pharmacy: str | None
     prescription: str | None
     fill_date: str | None
+    key: RecordKey | None = None
+    """The key of the record that it is about, if any."""
     message: str
     """What is wrong and what to do, for the pharmacy."""
     for_vendor: str

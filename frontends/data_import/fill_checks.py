@@ -6,7 +6,7 @@ understood, empty or unusable.
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import asdict, dataclass, replace
+from dataclasses import replace
 from datetime import datetime
 from functools import cache
 from typing import Any, Final, override
@@ -52,27 +52,19 @@ _EXTRA_COLUMNS: Final = COLUMNS[COLUMNS.index(INGREDIENTS) + 1 :]
 type _Segments = tuple[Sequence[str], ...]
 
 
-@dataclass(frozen=True, slots=True)
-class _FaultWithCase(Fault):
-    """A validation error that also has the case of its check, such as ``R09.hyphens``."""
-
-    case: str = ""
-
-
 class _CachingCollector(ErrorCollector):
     """Builds each kind of validation error once instead of once per row, and leaves the row's values out of its text."""
 
     def __init__(self, rules: CheckRules) -> None:
         super().__init__(rules)
-        self._cache: dict[tuple[str, str], _FaultWithCase | None] = {}
+        self._cache: dict[tuple[str, str], Fault | None] = {}
 
     @override
     def note(self, finding: Finding, line: int, *, of: Subject = "record", **_: Any) -> Fault | None:
         """Return the validation error for this check and field, or None if the site has turned the check off."""
         key = (finding.check, finding.field)
         if key not in self._cache:
-            fault = super().note(Finding(finding.check, finding.field), line, of=of)
-            self._cache[key] = _FaultWithCase(**asdict(fault), case=finding.check) if fault else None
+            self._cache[key] = super().note(Finding(finding.check, finding.field), line, of=of)
         return self._cache[key]
 
 
@@ -101,21 +93,21 @@ def _iter_warnings(
     for record in records:
         origin = batch.origins[record.line]  # In an import, a record's "line" is its index in the message.
         for fault in pharmacies[record.pharmacy].faults + record.faults:
-            assert isinstance(fault, _FaultWithCase)
+            assert fault.check_id
             column, cell_state = _blame_cell(fault, _list_segments(record, pharmacies))
-            yield origin, _build_warning(column, fault.case, cell_state)
+            yield origin, _build_warning(column, fault.check_id, cell_state)
 
 
-def _blame_cell(fault: _FaultWithCase, segments: _Segments) -> tuple[str, str]:
+def _blame_cell(fault: Fault, segments: _Segments) -> tuple[str, str]:
     """Return the column that caused a warning, and whether its cell counts as understood, empty or unusable."""
-    if fault.case == _NO_INGREDIENTS:
+    if fault.check_id == _NO_INGREDIENTS:
         return INGREDIENTS, EMPTY
-    if fault.case == _DOUBTFUL_SPECIES:
+    if fault.check_id == _DOUBTFUL_SPECIES:
         return _blame_species(segments)
     column = INGREDIENTS if fault.segment == _INGREDIENT_SEGMENT else JSON_NAMES.get(fault.field or "", "")
     if column in _FIELD_POSITIONS and not _get_value(segments, column):
         return column, EMPTY
-    return column, UNDERSTOOD if fault.case in _HARMLESS_CASES else UNUSABLE
+    return column, UNDERSTOOD if fault.check_id in _HARMLESS_CASES else UNUSABLE
 
 
 def _blame_species(segments: _Segments) -> tuple[str, str]:

@@ -41,6 +41,7 @@ from messages.envelope import BYTES, MESSAGE_ID_BYTES_MAX, Envelope
 from messages.errors import Invalid, Malformed, Misconfigured, Permanent, PmpError, Transient, Unanswered, UnknownKind
 from messages.files.text import decode_file
 from messages.message import Message, kinds
+from messages.record_layout import translate_to_json_names
 from messages.values.suggestions import advise_on_name
 from store.contract import Store, Transaction
 from store.messaging import deferred, inbox
@@ -227,7 +228,9 @@ class HttpApi:
             bytes_max = min(rules.body_bytes_max, _UNPACKED_CHECK_BYTES_MAX)  # the content may be an archive, too
             return _describe_unsent(check_file(message.body, replace(rules, body_bytes_max=bytes_max)))
         if isinstance(message, DispensationRecordsSubmitted):
-            return {"kind": envelope.kind, **_describe_unsent(parse_record_list(message, now, policy).report)}
+            report = parse_record_list(message, now, policy).report
+            report = replace(report, faults=tuple(map(translate_to_json_names, report.faults)))
+            return {"kind": envelope.kind, **_describe_unsent(report)}
         text = f"The fields are valid. {_NOT_SENT}"
         reply: dict[str, JsonValue] = {"status": "accepted", "kind": envelope.kind, "text": text}
         if isinstance(message, DispensationRecordSubmitted):

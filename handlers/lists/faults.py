@@ -10,7 +10,8 @@ from collections.abc import AsyncIterator, Collection, Mapping, Sequence
 from typing import Any, Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.feedback.stored_reports import list_labels
+from handlers.dispensing.feedback.closed_faults import load_marker
+from handlers.dispensing.feedback.stored_reports import list_labels, read_report
 from handlers.lists import owners
 from handlers.lists._visible_files import pair_with_visible_pharmacies
 from handlers.lists.reading import (
@@ -21,6 +22,7 @@ from handlers.lists.reading import (
     require_field,
 )
 from handlers.outcomes import Refuse
+from messages.asap.validation_errors import Fault
 from messages.lists.pharmacies import ListedFault
 from store.contract import Row, Transaction
 from store.dispensing import unlisted_faults
@@ -37,23 +39,24 @@ def _find_next_cursor(context: AnyContext, items: Sequence[ListedFault]) -> str 
 @computed_list(owners.uploader, find_next=_find_next_cursor)
 async def faults(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedFault]:
     """All errors and warnings of the latest submission that has the message ID or transaction number in `only`."""
-    submission, position = await _find_place(context)
+    submission, after = await _find_place(context)
     ((_row, visible_numbers),) = await pair_with_visible_pharmacies(context, [submission])
     report = json.loads(submission["report"])
     labels = None if visible_numbers is None else list_labels(report, visible_numbers)
+    mark = await load_marker(context, read_report(report, report["pharmacies"]), sender=submission["sender"])
     page_size = choose_page_size(context, _PAGE_FAULTS)
     items: list[ListedFault] = []
-    async for fault in _iter_faults(context.tx, submission["seq"], report["faults"], start=position):
-        position += 1
+    async for position, fault in _iter_faults(context.tx, submission["seq"], report["faults"], after=after):
         if labels is None or _is_visible(fault, labels):
-            items.append(ListedFault(**fault, cursor=f"{submission['mark']}-{position}"))
+            marked = mark(Fault(**fault, ending="")).as_json()
+            items.append(ListedFault.model_validate(marked | {"cursor": f"{submission['mark']}-{position}"}))
         if len(items) == page_size:
             break
     return items
 
 
 async def _find_place(context: AnyContext) -> tuple[Row, int]:
-    """Return the submission as the list ``submissions`` has it, and how many of its faults come before the page."""
+    """Return the submission as the list ``submissions`` has it, and the position of the last fault before the page."""
     require_field(context, "only")
     if context.message.after is None:
         submission = await load_first_row(context, "submissions")
@@ -72,12 +75,12 @@ async def _find_place(context: AnyContext) -> tuple[Row, int]:
 
 
 async def _iter_faults(
-    tx: Transaction, seq: int, listed: Sequence[Mapping[str, Any]], *, start: int
-) -> AsyncIterator[Mapping[str, Any]]:
-    for fault in listed[start:]:
-        yield fault
-    async for fault in unlisted_faults.iter_faults(tx, seq, start=max(start - len(listed), 0)):
-        yield fault
+    tx: Transaction, seq: int, listed: Sequence[Mapping[str, Any]], *, after: int
+) -> AsyncIterator[tuple[int, Mapping[str, Any]]]:
+    for position, fault in enumerate(listed[after:], start=after + 1):
+        yield position, fault
+    async for position, fault in unlisted_faults.iter_faults(tx, seq, after=max(after - len(listed), 0)):
+        yield len(listed) + position, fault
 
 
 def _is_visible(fault: Mapping[str, Any], labels: Collection[str | None]) -> bool:

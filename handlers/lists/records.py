@@ -23,11 +23,13 @@ from handlers.lists.reading import (
     row_to_model,
 )
 from handlers.outcomes import Refuse
+from messages.asap.validation_errors import format_key
 from messages.lists.pharmacies import ListedRecord
+from messages.values.identifiers import dea_is_valid, ncpdp_is_valid, npi_is_valid
 from store.contract import Row
 from store.dispensing import dispensers, listed_records
 from store.dispensing.dispensers import Dispenser, Period
-from store.fill_rows import FillKey
+from store.fill_rows import FillKey, read_fill_key
 
 _PAGE_RECORDS: Final = 500
 """Such a page has about 150 kB."""
@@ -64,13 +66,22 @@ async def records(context: AnyContext, _: Sequence[Row]) -> Sequence[ListedRecor
             number,
             period,
             senders=senders,
-            owner=pharmacy.dispenser
-            if pharmacy and number in pharmacy.shared_numbers and not takes_any_owner
-            else None,
+            owner=None if takes_any_owner else _get_owner(pharmacy, number),
             after=after if after and number == after.dispenser else None,
             limit=page_size - len(rows),
         )
+    if not (rows or pharmacy or after):  # A setting may let records be stored under an invalid number.
+        _require_valid(requested_number)
     return [_describe_record(row, senders) for row in rows]
+
+
+def _require_valid(number: str) -> None:
+    if not (dea_is_valid(number) or npi_is_valid(number) or ncpdp_is_valid(number)):
+        raise Refuse("not_valid", "This is not a valid DEA number, NPI or NCPDP number.", field="only")
+
+
+def _get_owner(pharmacy: Dispenser | None, number: str) -> str | None:
+    return pharmacy.dispenser if pharmacy and number in pharmacy.shared_numbers else None
 
 
 def _read_period(context: AnyContext) -> Period:
@@ -104,6 +115,7 @@ def _describe_record(row: Row, senders: set[str] | None) -> ListedRecord:
     return row_to_model(
         ListedRecord,
         row,
+        key=format_key(read_fill_key(row)),
         is_revised=row["basis"] == "revise",
         transaction=row["transaction_control"] if is_own or senders is None else None,
         message_id=row["message_id"] if is_own else None,

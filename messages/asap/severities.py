@@ -45,7 +45,9 @@ CHECKS = _load_checks()
 # A file that fails one of these checks cannot be read, so no setting can change their severity.
 FIXED = frozenset({"F01", "F02", "F03", "F04", "F05", "F07", "F15"})
 # These checks protect the fields that identify a record (rule 48). So no setting can accept such a record.
-IDENTIFYING = frozenset({"R02", "R03", "R03.zero", "R08", "R11", "R13.identity", "R14.identity", "R18", "R29.owner"})
+IDENTIFYING = frozenset(
+    {"R02", "R03", "R03.zero", "R08", "R11", "R13.identity", "R14.identity", "R18", "R29.owner", "R37"}
+)
 # These checks run against stored data, for example to find duplicates. No setting can change them (rule 48).
 STORAGE_CHECKS = frozenset(
     check for check in CHECKS if check.partition(".")[0] in ("F11", "R30", "R32", "R33", "R34", "R36")

@@ -6,6 +6,7 @@ from typing import Literal
 from messages.history_report import Shown
 from messages.lists.dispensers import ZeroReportDays
 from messages.message import Day, Timestamp
+from messages.results import RecordKey
 
 
 class OwnPharmacy(Shown):
@@ -55,6 +56,7 @@ class ListedFault(Shown):
     """
 
     check: str
+    check_id: str | None = None
     severity: Literal["file", "error", "warning"]
     segment: str | None = None
     line: int
@@ -62,8 +64,10 @@ class ListedFault(Shown):
     pharmacy: str | None = None
     prescription: str | None = None
     fill_date: str | None = None
+    key: RecordKey | None = None
     message: str
     for_vendor: str
+    is_closed: bool = False
     cursor: str
 
 
@@ -72,7 +76,7 @@ class ListedRecord(Shown):
 
     ``dispenser`` is the number under which it is stored, which may be a former one. The other fields describe the submission
     that last changed it, which a duplicate does not. Only that submission's sender gets its ``message_id``, and only the sender
-    and the pharmacy's contacts get its ``transaction`` number. A record that was sent by itself, or imported, has none.
+    and the pharmacy's contacts get its ``transaction`` number. An imported record has none, nor have most single ones.
     """
 
     dispenser: str
@@ -81,6 +85,7 @@ class ListedRecord(Shown):
     fill_number: int
     quantity: str
     partial_fill: int
+    key: RecordKey
     state: Literal["active", "voided"]
     is_revised: bool
     """Whether its values come from a revision."""

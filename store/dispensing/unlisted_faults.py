@@ -7,6 +7,7 @@ fraction of the space of its records. ``seq`` is the sequence number of the subm
 import zlib
 from collections.abc import AsyncIterator, Sequence
 from itertools import batched, count
+from math import ceil
 from typing import Any, Final
 
 from pydantic_core import from_json, to_json
@@ -15,24 +16,23 @@ from messages.asap.validation_errors import Fault
 from store.contract import Transaction
 
 _PART_FAULTS: Final = 500
-"""Stored parts have this size, so it must never change."""
+"""No stored part is larger. Cursors count on that, so it must never change."""
 _FASTEST_COMPRESSION: Final = 1
 
 
-async def insert(tx: Transaction, seq: int, faults: Sequence[Fault]) -> None:
-    """Store a submission's unlisted faults."""
-    for part, batch in enumerate(batched(faults, _PART_FAULTS, strict=False)):
+async def insert(tx: Transaction, seq: int, faults: Sequence[Fault], *, after: int = 0) -> None:
+    """Store a submission's unlisted faults. If it already has some, ``after`` is the position of the last."""
+    for part, batch in enumerate(batched(faults, _PART_FAULTS, strict=False), start=ceil(after / _PART_FAULTS)):
         packed = zlib.compress(to_json([fault.as_json() for fault in batch]), _FASTEST_COMPRESSION)
         await tx.run("unlisted_faults.insert", seq=seq, part=part, faults=packed)
 
 
-async def iter_faults(tx: Transaction, seq: int, *, start: int = 0) -> AsyncIterator[dict[str, Any]]:
-    """Yield a submission's unlisted faults in their JSON form, after skipping ``start`` of them."""
-    first_part, skipped = divmod(start, _PART_FAULTS)
-    for part in count(first_part):
+async def iter_faults(tx: Transaction, seq: int, *, after: int = 0) -> AsyncIterator[tuple[int, dict[str, Any]]]:
+    """Yield a submission's unlisted faults in their JSON form, each with its position. Those begin at 1, and may have gaps."""
+    for part in count(after // _PART_FAULTS):
         row = await tx.row("unlisted_faults.part", seq=seq, part=part)
         if row is None:
             return
-        for fault in from_json(zlib.decompress(row["faults"]))[skipped:]:
-            yield fault
-        skipped = 0
+        for position, fault in enumerate(from_json(zlib.decompress(row["faults"])), start=part * _PART_FAULTS + 1):
+            if position > after:
+                yield position, fault

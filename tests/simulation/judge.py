@@ -174,8 +174,7 @@ def _ends(tables: Tables, month: Month) -> list[Check]:
         ),
         compared(
             "rule 47", "records with errors that are not corrected yet",
-            dict(Counter(one.line.prescription for one in parts.reporting.errors if not one.is_corrected)
-                 + Counter(prescription for _, prescription, _ in parts.reporting.rejected_singles)),
+            dict(Counter(one.line.prescription for one in parts.reporting.errors if not one.is_corrected)),
             dict(Counter(row["prescription_number"] for row in open_errors if row["problem"] == "records")),
         ),
         compared(

@@ -151,7 +151,7 @@ async def _load_submission(number: int) -> Row:
 
 async def _load_unlisted_faults(seq: int) -> list[dict[str, Any]]:
     async def load(tx: Transaction) -> list[dict[str, Any]]:
-        return [fault async for fault in unlisted_faults.iter_faults(tx, seq)]
+        return [fault async for _, fault in unlisted_faults.iter_faults(tx, seq)]
 
     async with open_existing_store(load_site_settings()) as store:
         return await store.read(load)

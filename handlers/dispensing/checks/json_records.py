@@ -27,7 +27,9 @@ from messages.asap.table import compile_values_pattern
 from messages.asap.validation_errors import Finding
 from messages.asap.values import Memo, canonical_quantity, iso_date
 from messages.dispensation import Dispenser, Patient, Prescriber, Record
-from messages.record_layout import JSON_NAMES, VERSION, normalize_strings, to_segment, to_segments
+from messages.flawed_records import Flaw
+from messages.form_file import KEY_FIELDS
+from messages.record_layout import JSON_NAMES, VERSION, locate_flaw, normalize_strings, to_segment, to_segments
 from messages.values.garbled_names import is_garbled
 from messages.values.identifiers import FIRST_YEAR, normalize_ndc, prescribing_number
 from store.dispensing.dispensations import Content
@@ -64,6 +66,7 @@ _normalize_ndc = lru_cache(maxsize=20_000)(normalize_ndc)
 # The checks of dispensers and prescribers do not depend on today's date.
 _undated_checks = FieldChecks(VERSION, date.max, Memo(iso_date))
 
+_UNUSED_IN_VOID: Final = {field for field in JSON_NAMES if not field.startswith("PHA")} - {"DSP01", *KEY_FIELDS}
 _AGE_YEARS_MAX: Final = 120
 _DAYS_SUPPLY_MAX: Final = 365
 _COUNT_MAX: Final = 99
@@ -106,6 +109,7 @@ class RecordChecks:
     def __init__(self, rules: CheckRules) -> None:
         dates = Memo(iso_date)
         self._today = rules.today
+        self._severity = rules.severity
         self._ndc_digits = rules.ndc_digits
         self._received_on = rules.today.isoformat()
         self._born_after = date(rules.today.year - _AGE_YEARS_MAX, 12, 31)
@@ -117,8 +121,21 @@ class RecordChecks:
 
         ``is_as_sent`` says that ``normalize_record`` returned the same object, and so has found its texts clean.
         """
+        if record.as_sent:
+            return self._check_flawed(record, record.as_sent.flaws)
         is_good = (is_as_sent or _has_clean_texts(record)) and self._passes_quick_test(record, content)
         return NO_FINDINGS if is_good else self._check_each_field(record)
+
+    def _check_flawed(self, record: Record, flaws: Sequence[Flaw]) -> Sequence[Finding]:
+        """Run the checks of a file, and add check R37 for each flaw that only JSON can have, such as a wrong type."""
+        findings = list(self._check_each_field(record))
+        rejected = {(one.field, one.ingredient) for one in findings if self._severity(one.check) == "error"}
+        for flaw in flaws:
+            field, ingredient = locate_flaw(flaw)
+            is_unused = record.status == "void" and field in _UNUSED_IN_VOID and flaw.text.isprintable()
+            if not (flaw.is_fit_for_file or is_unused or (field, ingredient) in rejected):
+                findings.append(Finding("R37", field, found=flaw.reason, ingredient=ingredient))
+        return findings
 
     def _passes_quick_test(self, record: Record, content: Content) -> bool:
         """Return True if a quick test proves that a record with clean texts is good. False proves nothing."""

@@ -11,6 +11,7 @@ from handlers.dispensing.checks.json_records import RecordChecks, dispensed_on, 
 from handlers.dispensing.checks.parsing import (
     Detail,
     ParsedSubmission,
+    add_key,
     build_check_rules,
     build_open_error,
     collect_patients,
@@ -48,7 +49,7 @@ class _ListReader:
 
     def read(self, sent: Record, line: int) -> None:
         """Collect a valid record. For an invalid one, collect the values by which its correction is recognized."""
-        original = sent.model_dump_json(exclude_none=True)
+        original = sent.to_json()
         record = normalize_record(sent)
         pharmacy = self._get_or_add_pharmacy(record.dispenser, line)
         self.digest.add_record(original)
@@ -60,10 +61,19 @@ class _ListReader:
         tally.total += 1
         if not pharmacy.is_valid or any(fault.severity == "error" for fault in faults):
             tally.with_errors += 1
-            all_faults = (*faults, *pharmacy.faults)
-            self.errors.append(build_open_error(content, all_faults, self._today, status=record.status, line=line))
+            error = build_open_error(
+                content,
+                (*faults, *pharmacy.faults),
+                self._today,
+                status=record.status,
+                line=line,
+                pharmacy=pharmacy.index,
+            )
+            self.errors.append(error)
+            add_key(faults, error.identity)
             return
         if faults:
+            add_key(faults, content.identity)
             tally.with_warnings += 1
             content = copy_with_flags(content, flags="", warnings=" ".join(fault.check for fault in faults))
         # The later checks of deadlines and exemptions need these values, which are not stored.
@@ -87,7 +97,7 @@ class _ListReader:
                 line,
                 pharmacy=pharmacy.label,
                 prescription=prescription,
-                fill_date=content.filled_on,
+                fill_date=content.filled_on or None,
                 of=subject,
             )
             for finding in findings

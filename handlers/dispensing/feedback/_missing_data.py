@@ -7,6 +7,7 @@ records that could not be read. The pharmacy then owes another file about its la
 from collections import defaultdict
 from collections.abc import Collection, Sequence
 from datetime import timedelta
+from operator import attrgetter
 from typing import Final
 
 from handlers.context import AnyContext
@@ -148,7 +149,7 @@ def _find_unapplied_records(
     # A revision of one of these is awaited in addition, because the new record does not make up for it.
     new_quantities = {change.quantity for change in lasting if change.status == "new"}
     active_quantities = {fill.quantity for fill in fills if fill.state == "active"} | new_quantities
-    known_quantities = [*(fill.quantity for fill in fills), *(record.quantity for record in records)]
+    known_quantities = list(map(attrgetter("quantity"), (*fills, *records)))
 
     missing: MissingData = {}
     for status, quantity, _text in lasting:

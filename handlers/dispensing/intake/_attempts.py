@@ -10,7 +10,7 @@ has nothing left to store, and is only answered.
 
 import json
 from collections.abc import Iterator, Mapping, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from pydantic import JsonValue
 
@@ -22,15 +22,16 @@ from handlers.dispensing.checks.register_checks import (
     load_checks_and_registrations,
     name_prescriber,
 )
+from handlers.dispensing.feedback.closed_faults import load_marker
 from handlers.dispensing.feedback.report_emails import mail_reports
 from handlers.dispensing.feedback.reports import build_outcome, build_result
-from handlers.dispensing.intake._closed_faults import mark_closed_errors
 from handlers.dispensing.intake._file_voids import load_finished_void_report
 from handlers.dispensing.intake._resent_files import ResentFile
 from handlers.dispensing.intake._transaction_numbers import compare_with_earlier
 from handlers.dispensing.intake.repeats import backdate_to_first_attempt
 from handlers.outcomes import Done
 from messages.asap.report import FileReport
+from messages.asap.validation_errors import split_faults
 from messages.asap.values import Pharmacy
 from store.dispensing import submissions, unlisted_faults
 from store.dispensing.dispensations import Counts
@@ -126,6 +127,7 @@ async def answer_repetition(attempt: SubmissionAttempt) -> Done | None:
     if not _is_mere_repetition(attempt):
         return None
     report, counts = await finish_report(attempt), attempt.start_counts()
+    await resent.store_new_warnings(context.tx, report)
     if newly_warned := await resent.record_new_warnings(context, submission, report):
         await _mail_reports(attempt, counts, newly_warned)
     if resent.is_unchanged(report):
@@ -137,8 +139,10 @@ async def finish_report(attempt: SubmissionAttempt) -> FileReport:
     """Return the final status report. That of a resent submission says which errors have been closed since."""
     context, submission, checked = attempt.context, attempt.submission, attempt.checked
     was_sent_before = attempt.earlier is not None and attempt.earlier.content_digest in submission.digests
-    if was_sent_before and submission.report.form == "records":
-        checked.report = await mark_closed_errors(context.tx, submission, checked, sender=context.envelope.sender)
+    if was_sent_before:
+        mark = await load_marker(context, checked.report, sender=context.envelope.sender)
+        listed, unlisted = split_faults(list(map(mark, checked.report.all_faults)), submission.rules.faults_listed)
+        checked.report = replace(checked.report, faults=listed, unlisted=unlisted)
     return checked.report
 
 

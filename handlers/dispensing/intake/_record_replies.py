@@ -50,11 +50,17 @@ def _build_refusal(errors: Sequence[Fault]) -> Refuse:
     """Refuse a record for the first of its errors, and list them all."""
     first = errors[0]
     faults = (
-        FieldFault(field=error.field or "", code=error.check, text=f"{error.message} ({error.for_vendor})")
+        FieldFault(field=error.field or "", code=error.check, text=f"{error.email_message} ({error.for_vendor})")
         for error in errors
     )
-    return Refuse(first.check, first.message, field=first.field, faults=tuple(faults))
+    return Refuse(first.check, first.email_message, field=first.field, faults=tuple(faults))
 
 
 def format_warning(fault: Fault) -> JsonValue:
-    return {"check": fault.check, "field": fault.field, "text": fault.message, "for_vendor": fault.for_vendor}
+    return {
+        "check": fault.check,
+        "check_id": fault.check_id,
+        "field": fault.field,
+        "text": fault.message,
+        "for_vendor": fault.for_vendor,
+    }

@@ -52,7 +52,7 @@ class ResentFile:
         cls, context: AnyContext, submission: ParsedSubmission, earlier_seq: int, earlier_report: _StoredReport
     ) -> ResentFile:
         """Compare the records that the earlier attempt accepted, if their sender may still report them."""
-        unlisted = [fault async for fault in unlisted_faults.iter_faults(context.tx, earlier_seq)]
+        unlisted = [fault async for _, fault in unlisted_faults.iter_faults(context.tx, earlier_seq)]
         full_report = {**earlier_report, "faults": [*earlier_report["faults"], *unlisted]}
         settled = SettledPharmacies.of(submission, full_report)
         settled_runs = tuple(run for run in submission.runs if run.pharmacy in settled.places)
@@ -79,6 +79,16 @@ class ResentFile:
         """Return whether the earlier report still describes the result."""
         has_same_warnings = _index_warnings(self.earlier_report["faults"]) == _index_listed_warnings(report)
         return has_same_warnings and not any(fault.is_closed for fault in report.all_faults)
+
+    async def store_new_warnings(self, tx: Transaction, report: FileReport) -> None:
+        """Add the warnings that no earlier attempt had to the stored faults. They go last, so that cursors stay valid."""
+        if not self.differences:
+            return
+        unlisted = {position: fault async for position, fault in unlisted_faults.iter_faults(tx, self.earlier_seq)}
+        stored = _index_warnings([*self.earlier_report["faults"], *unlisted.values()])
+        warnings = (fault for fault in report.all_faults if fault.check in RESULT_CHECKS)
+        new = [warning for warning in warnings if _identify_warning(warning.as_json()) not in stored]
+        await unlisted_faults.insert(tx, self.earlier_seq, new, after=max(unlisted, default=0))
 
     async def record_new_warnings(
         self, context: AnyContext, submission: ParsedSubmission, report: FileReport
@@ -123,12 +133,16 @@ async def _drop_outdated_warnings(
     kept = [fault for fault in report["faults"] if fault["check"] not in _RECOMPUTED_CHECKS]
     doubled_lines = {fault["line"] for fault in kept if _is_about_two_records(fault)}
     doubled = {record.line: record.content for record in accepted if record.line in doubled_lines}
-    prescriptions = {(content.dispenser, content.prescription_number) for content in doubled.values()}
-    stored = await submissions.load_stored_records(tx, prescriptions) if prescriptions else ()
-    active_counts = Counter(_name_fill(record.identity) for record in stored if record.state == "active")
+    active_counts = await _count_active(tx, doubled.values())
     resolved_lines = {line for line, content in doubled.items() if active_counts[_name_fill(content)] < 2}
     current = [fault for fault in kept if not (fault["line"] in resolved_lines and _is_about_two_records(fault))]
     return {**report, "faults": current}
+
+
+async def _count_active(tx: Transaction, contents: Iterable[Content]) -> Counter[tuple[str, str, int]]:
+    prescriptions = {(content.dispenser, content.prescription_number) for content in contents}
+    stored = await submissions.load_stored_records(tx, prescriptions) if prescriptions else ()
+    return Counter(_name_fill(record.identity) for record in stored if record.state == "active")
 
 
 def _is_about_two_records(fault: Mapping[str, Any]) -> bool:
@@ -151,6 +165,8 @@ def _index_unlisted_warnings(report: FileReport) -> _Warnings:
 
 
 def _index_warnings(faults: Iterable[Mapping[str, Any]]) -> _Warnings:
-    return {
-        f"{fault['line']} {fault['message']}": fault["pharmacy"] for fault in faults if fault["check"] in RESULT_CHECKS
-    }
+    return {_identify_warning(fault): fault["pharmacy"] for fault in faults if fault["check"] in RESULT_CHECKS}
+
+
+def _identify_warning(fault: Mapping[str, Any]) -> str:
+    return f"{fault['line']} {fault['message']}"

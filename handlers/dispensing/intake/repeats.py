@@ -14,7 +14,7 @@ from handlers.context import AnyContext
 from handlers.dispensing.checks.parsing import ParsedSubmission
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
 from messages.asap.report import FileReport, PharmacyCounts
-from messages.asap.validation_errors import Fault, split_faults
+from messages.asap.validation_errors import ErrorCollector, Fault
 from store.contract import format_db_timestamp, parse_timestamp
 from store.dispensing import repeats
 from store.dispensing.dispensations import Content, Counts
@@ -84,13 +84,16 @@ class SettledPharmacies:
         for settled pharmacies, so its results come from the earlier report.
         """
         faults = self._find_earlier_faults(read)
-        listed, unlisted = split_faults((*read.report.all_faults, *faults), read.rules.faults_listed)
+        accepted_voids = {fault.line for fault in faults if fault.check_id == "R29.canceled"}
+        errors = ErrorCollector(read.rules, (*read.report.all_faults, *faults), read.report.faults_total + len(faults))
+        errors.drop_record_errors(accepted_voids)
+        listed, unlisted = errors.split()
         return replace(
             read.report,
             pharmacies=self._restore_counts(read.report),
             faults=listed,
             unlisted=unlisted,
-            faults_total=read.report.faults_total + len(faults),
+            faults_total=errors.total,
         )
 
     def _restore_counts(self, report: FileReport) -> tuple[PharmacyCounts, ...]:

@@ -98,15 +98,20 @@ async def store_submission(
         return outcome
     _defer_if_unregistered(attempt)
 
-    result = await _apply(attempt)
-    await store_status_report(attempt, build_result(attempt.checked.report, result.counts))
-    await _follow_up(attempt, result)
-
-    reply = build_result(await finish_report(attempt), result.counts)  # This is the final status report, as JSON.
-    await email_status_report(attempt, result.counts)
+    counts = await process_attempt(attempt)
+    reply = build_result(await finish_report(attempt), counts)  # This is the final status report, as JSON.
+    await email_status_report(attempt, counts)
     summary = {name: value for name, value in reply.items() if name != "faults"}  # Faults are errors and warnings.
     context.publish("submission.processed", summary)
     return build_outcome(reply)  # If nothing was accepted, this raises ``Refuse`` with ``keeps_writes``.
+
+
+async def process_attempt(attempt: SubmissionAttempt) -> Sequence[Counts]:
+    """Store a checked submission with its status report and its open errors. Return each pharmacy's counts."""
+    result = await _apply(attempt)
+    await store_status_report(attempt, build_result(attempt.checked.report, result.counts))
+    await _follow_up(attempt, result)
+    return result.counts
 
 
 def _defer_if_unregistered(attempt: SubmissionAttempt) -> None:

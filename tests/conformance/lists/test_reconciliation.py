@@ -13,6 +13,7 @@ from messages.dispensation import (
 )
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from messages.list import ListPage, ListRequested
+from messages.results import ReportedFault
 from store.operations import retention
 from tests.helpers.asap_writer import write_transaction
 from tests.helpers.histories import SearchOffice, a_key
@@ -75,9 +76,57 @@ async def test_a_sender_pages_through_every_fault(office):
     assert (len(outcome.result["faults"]), outcome.result["faults_total"]) == (100, 1201)
 
     first = await read_page(office, "faults", only="id-T1")
-    assert [fault.model_dump(exclude={"cursor"}) for fault in first.items[:100]] == outcome.result["faults"]
+    in_reply = [
+        ReportedFault.model_validate(fault).model_dump(exclude={"is_closed"}) for fault in outcome.result["faults"]
+    ]
+    assert [fault.model_dump(exclude={"cursor", "is_closed"}) for fault in first.items[:100]] == in_reply
     faults = await read_all(read_page, office, "faults", only="T1")
     assert (len(first.items), sorted(fault.prescription for fault in faults)) == (500, sorted([*numbers, "x"]))
+
+
+async def test_the_list_and_a_resent_file_agree(office):
+    records = [dispensing("ok"), *(dispensing(str(number), **NO_QUANTITY) for number in range(101))]
+    body = file("T1", *records, created_at=office.now - timedelta(hours=4))
+    await office.send(DispensationFileSubmitted(body=body), sender="switch")
+    before = await read_all(read_page, office, "faults", only="T1")
+    await submit(office, "T2", dispensing("7"), dispensing("ok", "02"))
+    for _ in range(2):
+        reply = (await office.send(DispensationFileSubmitted(body=body), sender="switch")).result
+    faults = await read_all(read_page, office, "faults", only="T1")
+    assert [fault.prescription for fault in faults if fault.is_closed] == ["7"]
+    assert [fault.key for fault in faults[:-1]] == [fault.key for fault in before]
+    assert (faults[-1].check_id, len(faults)) == ("R33.voided", reply["faults_total"])
+    assert (await read_page(office, "faults", only="T1", after=before[-1].cursor)).items == (faults[-1],)
+    assert "1 of them has since been corrected" in reply["text"]
+
+
+async def test_a_resent_file_does_not_reject_the_void_that_canceled_a_record(office):
+    await submit(office, "T1", dispensing("1", **NO_QUANTITY))
+    body = file("T2", dispensing("1", "02", **NO_QUANTITY), created_at=office.now - timedelta(hours=4))
+    for _ in range(2):
+        reply = (await office.send(DispensationFileSubmitted(body=body), sender="switch")).result
+        assert (reply["status"], [fault["check_id"] for fault in reply["faults"]]) == ("accepted", ["R29.canceled"])
+
+
+async def test_the_error_of_an_unauthorized_sender_is_never_closed(office):
+    await submit(office, "T1", dispensing("1"), dispensing("2", **NO_QUANTITY), sender="stranger")
+    faults = (await read_page(office, "faults", sender="stranger", only="T1")).items
+    assert [(fault.check_id, fault.is_closed) for fault in faults] == [("R11", False), ("R21.submitter", False)]
+
+
+async def test_the_three_lists_spell_a_key_alike(office):
+    await submit(office, "T1", dispensing("1", DSP10="0"))
+    (fault,) = (await read_page(office, "faults", only="T1")).items
+    (error,) = (await read_page(office, "open_errors")).items
+    await submit(office, "T2", dispensing("1"))
+    (record,) = (await read_page(office, "records", **JUNE)).items
+    assert fault.key == error.key == record.key
+    assert list(dict(record.key).values()) == ["AB1234563", "1", date(2026, 6, 12), 0, "30", 0]
+
+
+async def test_the_records_of_an_invalid_number_are_refused(office):
+    assert (await request(office, "records", **JUNE | {"only": "hello"})).field == "only"
+    assert (await read_page(office, "records", **JUNE | {"only": "BX1234563"})).items == ()
 
 
 async def test_later_pages_stay_with_their_submission(office, monkeypatch):
@@ -132,7 +181,7 @@ async def test_a_record_has_its_present_state_and_last_submission(office):
         ("2", "active", True, "id-T2"),
         ("3", "voided", False, "id-T2"),
     ]
-    assert page.items[1].model_dump(exclude={"prescription_number", "state", "is_revised", "message_id"}) == {
+    assert page.items[1].model_dump(exclude={"key", "prescription_number", "state", "is_revised", "message_id"}) == {
         "dispenser": "AB1234563", "filled_on": date(2026, 6, 12), "fill_number": 0, "quantity": "30", "partial_fill": 0,
         "received_at": office.now, "transaction": "T2",
     }  # fmt: skip

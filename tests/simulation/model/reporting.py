@@ -149,8 +149,6 @@ def _days_between(first: date, last: date) -> set[date]:
 class Reporting:
     book: Book
     dispensers: dict[str, Dispenser] = field(default_factory=dict)
-    rejected_singles: set[tuple[str, str, date]] = field(default_factory=set)
-    """The single records whose errors are open. They get no reminders, and excuse no day (rule 47)."""
     records: dict[Key, tuple[str, Line]] = field(default_factory=dict)
     """What stands under each identity (rule 48): active or voided, and what it says."""
     no_duty: set[Key] = field(default_factory=set)
@@ -275,14 +273,11 @@ class Reporting:
         assert sent.handed is not None
         (line,) = sent.handed.lines
         is_barred = self._is_barred(sent.sender, sent.handed.dispenser)
-        if not line.is_good and not is_barred:
-            self.rejected_singles.add((line.dispenser, line.prescription, line.filled_on))
-        if not line.is_good or is_barred:
+        if is_barred:
             return "refused"
-        self._store(line)
-        self._correct([line])
-        self._cover(sent, sent.handed)
-        return "done"
+        self.number += 1
+        self._take(sent, sent.handed)
+        return "done" if line.is_good else "refused"
 
     def _take(self, sent: SentMessage, handed: Submission) -> None:
         good = [line for line in handed.lines if line.is_good]
@@ -369,7 +364,6 @@ class Reporting:
     def _correct(self, good: Iterable[Line]) -> None:
         """Correct errors with a good record of the same dispenser, prescription and day (rule 47)."""
         sent = {(line.dispenser, line.prescription, line.filled_on) for line in good}
-        self.rejected_singles -= sent
         for error in self.errors:
             line = error.line
             if (line.dispenser, line.prescription, line.filled_on) in sent and error.submission != self.number:

@@ -310,7 +310,7 @@ def test_a_body_needs_little_memory(kind: str, body: bytes) -> None:
 @pytest.mark.parametrize(
     ("kind", "field", "value"),
     [
-        ("dispensation.record_submitted", "written_on", "0001-01-01"),
+        ("dispensation.zero_reported", "from_on", "0001-01-01"),
         ("credential.changed", "as_of", "0001-01-01T00:00:00Z"),
         ("mail.bounced", "bounced_at", "9999-12-31T23:59:59-14:00"),
     ],

@@ -107,5 +107,5 @@ def test_rule_47_faults_have_json_names(finding: Finding, field: str, for_vendor
 
 @pytest.mark.parametrize("time", ["13:05Z", "13:05:00", "24:00:00Z", "130500Z", "13:05:00+01:00"])
 def test_times_are_in_utc(time: str) -> None:
-    with pytest.raises(ValueError, match="filled_time"):
-        sample(0, details={"filled_time": time})
+    (flaw,) = sample(0, details={"filled_time": time}).as_sent.flaws
+    assert (flaw.field, flaw.reason) == ("details.filled_time", "must be a time in UTC like 14:30:00Z")

@@ -46,6 +46,14 @@ async def test_other_requests_go_on_to_be_sent(query):
     assert (await post(query)).json()["code"] == "login_missing"
 
 
+async def test_a_missing_field_gets_its_check_under_its_json_name():
+    record = read_sample("dispensation.record_submitted") | {"days_supply": None}
+    single = (await post("check", "dispensation.record_submitted", record)).json()
+    listed = (await post("check", "dispensation.records_submitted", {"transaction": "T", "records": [record]})).json()
+    assert (single["code"], single["field"]) == ("R14", "days_supply")
+    assert [(fault["check"], fault["field"]) for fault in listed["faults"]] == [("R14", "days_supply")]
+
+
 @pytest.mark.parametrize(("days_ago", "is_valid"), [(2, True), (-900, False)])
 async def test_json_records_get_the_checks_of_a_file(days_ago, is_valid):
     day = str(datetime.now(UTC).date() - timedelta(days=days_ago))

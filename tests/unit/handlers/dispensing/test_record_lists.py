@@ -1,13 +1,8 @@
 """A list of JSON records is handled like a file (rules 45 to 49)."""
 
-import json
 from datetime import UTC, datetime, timedelta
-from typing import Any
-
-import pytest
 
 from handlers.outcomes import Done, Refuse
-from messages.dispensation import DispensationRecordsSubmitted
 from tests.helpers.pharmacy_files import (
     NERVE,
     UNLISTED,
@@ -130,11 +125,3 @@ async def test_rule_47_a_dispenser_at_fault_is_named_once_and_none_of_its_record
         "SELECT dispenser, prescription_number, checks FROM open_errors ORDER BY 2"
     )
     assert [tuple(row) for row in await cursor.fetchall()] == [("", "1", "R17"), ("", "3", "R17")]
-
-
-@pytest.mark.parametrize("records", [[], [{}]])
-async def test_rule_46_a_wrong_list_fails_as_a_whole(records: list[Any]) -> None:
-    """The error names the field by its place."""
-    body = json.dumps({"transaction": "L1", "records": records})
-    with pytest.raises(ValueError, match="records"):
-        DispensationRecordsSubmitted.model_validate_json(body)

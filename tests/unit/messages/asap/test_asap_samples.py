@@ -37,6 +37,7 @@ def test_the_report_keeps_its_keys() -> None:
     ]
     assert list(report["faults"][0]) == [
         "check",
+        "check_id",
         "severity",
         "segment",
         "line",
@@ -44,6 +45,7 @@ def test_the_report_keeps_its_keys() -> None:
         "pharmacy",
         "prescription",
         "fill_date",
+        "key",
         "message",
         "for_vendor",
     ]
