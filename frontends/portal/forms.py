@@ -115,26 +115,30 @@ class Form:
         return records | {name: _fingerprint_field(inputs, name) for name in self._current}
 
     def _refuse_if_outdated(self, received: FormData) -> None:
-        """Show the values that have changed in place of the user's, so that a second try does not undo them.
-
-        The user's other entries stay, except for confirmations, which were about the earlier state.
-        """
+        """Refuse the form if what it depends on, or a value that it would replace, has changed since it was shown."""
         earlier, current = read_fingerprints(received), self.shown
         if not (earlier and current) or self._context.was_sent:
             return
         changed = {key for key in earlier | current if earlier.get(key) != current.get(key)}
-        # A colleague who has entered the same value is not overruled.
-        replaced = [
-            name
-            for name in self.fields
-            if name in changed and _fingerprint_field(self.typed, name) != current.get(name)
-        ]
+        replaced = self._list_replaced_fields(changed, current)
         has_named_change = _ALL_DEPENDENCIES in changed or bool(replaced)
         is_outdated = self._context.is_outdated if self._depends_on is None else has_named_change
         if not is_outdated:
             return
         self.errors = {WHOLE_FORM: OUTDATED}
         self.changes = [words for words in self._depends_on or () if record_key(words) in changed]
+        self._show_current_values(replaced, earlier)
+
+    def _list_replaced_fields(self, changed: set[str], current: Mapping[str, str]) -> list[str]:
+        """Return the fields whose stored values have changed, unless the user has entered the same as the colleague."""
+        names = [name for name in self.fields if name in changed]
+        return [name for name in names if _fingerprint_field(self.typed, name) != current.get(name)]
+
+    def _show_current_values(self, replaced: list[str], earlier: Mapping[str, str]) -> None:
+        """Show the values that have changed in place of the user's, so that a second try does not undo them.
+
+        The user's other entries stay, except for confirmations, which were about the earlier state.
+        """
         for name in replaced:
             self.fail(_REPLACED, name)
             is_edited = _fingerprint_field(self.typed, name) != earlier.get(name)
@@ -275,6 +279,12 @@ class Form:
     def fail(self, text: str, name: str = WHOLE_FORM) -> None:
         """Show an error at the named field, or else above the form. An earlier error in the same place is kept."""
         self.errors.setdefault(name if name in self.fields else WHOLE_FORM, text)
+
+    def ask(self, confirmation: Checkbox, question: str) -> None:
+        """Add a confirmation to the form's end, and show the question at it in place of a refusal."""
+        self.parts += (confirmation,)
+        self.fields[confirmation.name] = confirmation
+        self.errors = {confirmation.name: question}
 
     def report_unsent_steps(self, advice: str) -> None:
         """If the last message is waiting, say what to do about the form's further messages, which were not sent."""

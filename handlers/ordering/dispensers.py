@@ -12,6 +12,7 @@ from typing import Final
 
 from handlers.context import HandlerContext
 from handlers.dispensing.registry.entry_numbers import list_numbers
+from handlers.dispensing.registry.sales import ends_excuse, is_sale
 from handlers.ordering.declarations import NO_WITHDRAWAL, WITHDRAWAL, Decision, decides, replacing, without
 from messages.dispenser import (
     DispenserChanged,
@@ -87,8 +88,14 @@ async def _declare_changed(context: HandlerContext[DispenserChanged]) -> AsyncIt
     existing = await dispensers.get(context.tx, message.dispenser)
     if existing is None:
         return
-    if message.reopens:
-        yield Decision(Subject("closing", existing.dispenser), leave_out=replacing({"reopens": False}))
+    key, is_sold = existing.dispenser, is_sale(existing, message.dea, message.wrong_numbers)
+    if message.reopens or ends_excuse(message.keeps_closure, is_sold=is_sold):
+        yield Decision(Subject("closing", key), leave_out=replacing({"reopens": False, "keeps_closure": True}))
+    if ends_excuse(message.keeps_exemptions, is_sold=is_sold):
+        yield Decision(Subject("exemption end", key), leave_out=replacing({"keeps_exemptions": True}))
+        yield Decision(
+            Subject("exemption start", key), leave_out=replacing({"keeps_exemptions": True}), can_supersede=False
+        )
     async for decision in _iter_details(context.tx, message, existing):
         yield decision
 

@@ -172,9 +172,9 @@ async def test_a_closing_before_a_reported_fill_needs_a_confirmation_and_leaves_
     await submit(portal, own, own.record("1"))
     await browser.open(f"/admin/pharmacies/{own.dea}/close")
     await browser.press("Close pharmacy", {"Last day": portal.today - timedelta(days=365)})
-    assert f"a prescription filled on {format_date(portal.today)}" in browser.error_at("The last day")
+    assert format_date(portal.today) in browser.error_at("Confirm these dates")
     assert portal.counted.number("SELECT count(closed_on) FROM dispensers") == 0
-    assert "after its closure" in (await browser.press("Close pharmacy", {"The last day": True})).text
+    assert "after its closure" in (await browser.press("Close pharmacy", {"Confirm these dates": True})).text
     await (await browser.follow("Edit closure")).press("Close pharmacy", {"Last day": portal.today})
     assert (browser.title, "after its closure" in browser.text) == (own.name, False)
 
@@ -214,13 +214,68 @@ async def test_a_new_dea_number_asks_whether_the_exemption_stays(portal, admin, 
     assert await rows(portal.store, "SELECT marks FROM dispensations") == [(marks,)]
 
 
+async def seller_with_excuses(portal, browser):
+    own = await pharmacy(portal, submitters=("portal",))
+    excuses = {"Facility type": "Hospital", "Days closed": ["Sunday"]}
+    await (await browser.open(f"/admin/pharmacies/{own.dea}/change")).press("Save changes", excuses)
+    await (await browser.follow("Close pharmacy")).press("Close pharmacy", {"Last day": portal.today})
+    await browser.follow("Edit details")
+    return own
+
+
+@pytest.mark.parametrize("choice", ["Keep", "End"])
+async def test_a_sale_asks_once_about_what_the_seller_had(portal, admin, choice):
+    browser = await portal.browser(admin)
+    await seller_with_excuses(portal, browser)
+    await browser.press("Save changes", {"DEA number": made_up().form["dea_number"]})
+    assert len(browser.errors) == 3
+    await browser.press("Save changes", dict.fromkeys(("Closure on", "Closed every Sunday", "Status as"), choice))
+    assert (browser.errors, "Warning" in browser.text) == ([], False)
+    assert {text in browser.text for text in ("Undo closure", "Sunday", "Hospital")} == {choice == "Keep"}
+
+
+async def test_a_sale_does_not_ask_about_what_the_form_already_changes(portal, admin):
+    browser = await portal.browser(admin)
+    await seller_with_excuses(portal, browser)
+    changes = {"Reopen this": True, "Facility type": "None", "Days closed": ["Saturday"]}
+    await browser.press("Save changes", changes | {"DEA number": made_up().form["dea_number"]})
+    assert (browser.errors, "Undo closure" in browser.text, "Saturday" in browser.text) == ([], False, True)
+
+
+async def test_correcting_a_mistyped_number_asks_nothing_and_ends_nothing(portal, admin):
+    browser = await portal.browser(admin)
+    own = await seller_with_excuses(portal, browser)
+    await browser.press("Save changes", {"DEA number": made_up().form["dea_number"], "Numbers that were": [own.dea]})
+    assert (browser.errors, own.dea in browser.text) == ([], False)
+    assert all(text in browser.text for text in ("Undo closure", "Sunday", "Hospital"))
+
+
+@pytest.mark.parametrize(("reason", "is_asked"), [("Dispenses only to inpatients", True), ("Has nothing", False)])
+async def test_an_exemption_from_the_wrong_year_is_not_saved_at_once(portal, admin, reason, is_asked):
+    own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
+    await submit(portal, own, own.record("1"))
+    await browser.open(f"/admin/pharmacies/{own.dea}/exempt")
+    await browser.press("Save exemption", {"Reason": reason, "Start date": portal.today - timedelta(days=365)})
+    assert format_date(portal.today) in browser.error_at("Confirm these dates" if is_asked else "Start date")
+    assert portal.counted.number("SELECT count(*) FROM dispenser_exemptions") == 0
+
+
+async def test_a_closed_weekday_with_fills_must_be_confirmed(portal, admin):
+    own, browser = await pharmacy(portal, submitters=("test",)), await portal.browser(admin)
+    await submit(portal, own, own.record("1"))
+    await browser.open(f"/admin/pharmacies/{own.dea}/change")
+    await browser.press("Save changes", {"Days closed": [f"{portal.today:%A}"]})
+    assert format_date(portal.today) in browser.error_at("Confirm these dates")
+    assert "Closed every week" in (await browser.press("Save changes", {"Confirm these dates": True})).text
+
+
 async def test_a_new_dea_number_asks_which_submitters_stay(portal, admin):
     own, browser = await pharmacy(portal, submitters=("test", "vendor", "portal")), await portal.browser(admin)
     form, new_dea = f"/admin/pharmacies/{own.dea}/change", made_up().form["dea_number"]
     assert (await (await browser.open(form)).press("Save changes", {"DEA number": own.dea.lower()})).errors == []
     await (await browser.open(form)).press("Save changes", {"DEA number": new_dea})
     assert (len(browser.errors), "sold" in browser.text) == (2, True)
-    await browser.press("Save changes", {"Submitter “test”": "Remove", "Submitter “vendor”": "Keep"})
+    await browser.press("Save changes", {"Submitter “test”": "End", "Submitter “vendor”": "Keep"})
     assert browser.path == f"/admin/pharmacies/{new_dea}"
     assert [name in browser.text for name in ("account “test”", "account “vendor”", "web portal)")] == [
         False,
@@ -363,7 +418,7 @@ async def test_a_treatment_program_s_fills_are_not_revealed_silently(portal, adm
     assert "Warning: Law enforcement can now see" in browser.text
     await (await browser.open(form)).press("Save changes", {"DEA number": new_dea})
     await browser.press("Save changes", {"Submitter “test”": "Keep"})
-    await (await browser.follow("Edit details")).press("Save changes", {"Former numbers": [own.dea]})
+    await (await browser.follow("Edit details")).press("Save changes", {"Numbers that were": [own.dea]})
     assert "must void those records first" in browser.text
 
 

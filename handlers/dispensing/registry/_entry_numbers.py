@@ -18,12 +18,6 @@ def get_numbers_by_field(message: DispenserRegistered | DispenserChanged) -> Map
     return {field: number for field in ("dea", "npi", "ncpdp") if (number := getattr(message, field))}
 
 
-def may_have_new_owner(message: DispenserRegistered | DispenserChanged, before: Dispenser, after: Dispenser) -> bool:
-    """Return whether an entry gets a DEA number that it never had, unless that only corrects a mistyped one."""
-    is_correction = isinstance(message, DispenserChanged) and before.dea in message.wrong_numbers
-    return after.dea not in ("", *before.numbers) and not is_correction
-
-
 async def find_entry_to_replace(context: HandlerContext[DispenserRegistered]) -> Dispenser | None:
     """Return the entry that has a registration's numbers, if any. With ``is_new``, the message must create one instead."""
     holders = await _find_number_holders(context)

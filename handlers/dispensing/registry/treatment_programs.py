@@ -15,7 +15,7 @@ from typing import NamedTuple
 
 from handlers.dispensing.checks.exemptions import DEPENDENCY_TREATMENT
 from handlers.dispensing.checks.register_checks import PharmacyRegistration
-from handlers.dispensing.registry._entry_numbers import may_have_new_owner
+from handlers.dispensing.registry.sales import is_sale
 from handlers.patients.originals import read_original
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.contract import Transaction
@@ -228,8 +228,14 @@ async def apply_decision(
         await _apply_denial(tx, before, after, hidden_before)
     elif before is not None and before.facility == PROGRAM:  # It has lost that type without a decision.
         await treatment_statuses.set_status(tx, after.dispenser, "omitted")
-    elif before is not None and may_have_new_owner(message, before, after):
+    elif before is not None and _has_undecided_dea(message, before, after):
         await _let_denial_lapse(tx, after.dispenser)
+
+
+def _has_undecided_dea(message: DispenserRegistered | DispenserChanged, before: Dispenser, after: Dispenser) -> bool:
+    """Return whether an entry gets a DEA number that no earlier decision was about: a buyer's, or its first one."""
+    is_first = not before.dea and after.dea not in ("", *before.numbers)
+    return is_first or (isinstance(message, DispenserChanged) and is_sale(before, after.dea, message.wrong_numbers))
 
 
 async def _let_denial_lapse(tx: Transaction, dispenser: str) -> None:
@@ -241,12 +247,12 @@ async def _let_denial_lapse(tx: Transaction, dispenser: str) -> None:
 async def _apply_denial(
     tx: Transaction, before: Dispenser | None, after: Dispenser, protected_before: Collection[str]
 ) -> None:
-    """Apply the decision that a dispenser is not a program. An entry that gives up a number with it counts as sold."""
-    is_sale = before is not None and not set(before.current_numbers).issubset(after.current_numbers)
-    if before is not None and is_sale and await counts_as_program(tx, before):
+    """Apply the decision that a dispenser is not a program. It does not cover a number that is given up with it."""
+    gives_up_number = before is not None and not set(before.current_numbers).issubset(after.current_numbers)
+    if before is not None and gives_up_number and await counts_as_program(tx, before):
         await _keep_seller_protected(tx, before, after, protected_before)
     if await is_undecided(tx, after) or _had_own_protection(before, protected_before):
-        await _end_protection(tx, after, is_sale=is_sale)
+        await _end_protection(tx, after, gives_up_number=gives_up_number)
 
 
 async def _keep_seller_protected(
@@ -270,13 +276,13 @@ def _had_own_protection(before: Dispenser | None, protected_before: Collection[s
     return before.facility == PROGRAM or not own_numbers.isdisjoint(protected_before)
 
 
-async def _end_protection(tx: Transaction, dispenser: Dispenser, *, is_sale: bool) -> None:
+async def _end_protection(tx: Transaction, dispenser: Dispenser, *, gives_up_number: bool) -> None:
     """End a dispenser's protection, and have its records' treatment marks removed. A sold program's former numbers keep both."""
     key = dispenser.dispenser
     await treatment_statuses.set_status(tx, key, "denied")
     all_numbers = (await number_holders.load_histories(tx, [key]))[key].identifying
     unprotected = all_numbers - await number_holders.find_treatment_numbers(tx, all_numbers)
-    in_use = dispenser.current_numbers if is_sale else await _list_numbers_in_use(tx, dispenser)
+    in_use = dispenser.current_numbers if gives_up_number else await _list_numbers_in_use(tx, dispenser)
     numbers = unprotected.union(in_use)
     await program_numbers.set_program(tx, key, numbers, is_program=False)
     await program_numbers.request_check(tx, key, numbers)

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from frontends.portal.pages.administrators.pharmacies import _FACILITIES
+from frontends.portal.pages.administrators._pharmacy_forms import FACILITIES
 from handlers.dispensing.registry.treatment_programs import is_protected
 from messages import dispenser as d
 from messages.import_ import ImportDispensers
@@ -66,7 +66,7 @@ async def test_a_second_row_for_an_exemption_keeps_the_facility(operator):
 @pytest.mark.parametrize(
     ("cell", "facility"),
     [(cell, PROGRAM) for cell in ("treatment_program", "Treatment Program", "otp", "O.T.P.")]
-    + [(label, facility) for facility, label in _FACILITIES.items()],
+    + [(label, facility) for facility, label in FACILITIES.items()],
 )
 def test_other_spellings_and_the_portals_labels_are_accepted(cell, facility):
     parsed = DISPENSERS.row.model_validate(BARE | {"facility": cell})

@@ -165,9 +165,8 @@ async def test_an_administrator_dismisses_an_error_and_enters_a_sale_and_a_closu
     await fill(page, {"DEA number": made_up().form["dea_number"]})
     await press(page, "Save changes")
     await check(page)
-    for question in await page.get_by_role("group", name="Submitter “").all():
-        await question.get_by_label("Remove").check()
-    await page.get_by_label("End: it was the seller’s").check()
+    for answer in await page.get_by_label("End: it was only the seller’s").all():
+        await answer.check()
     await press(page, "Save changes")
     await expect(page.locator("main")).to_contain_text("Your changes have been saved")
     await expect(page.locator("main")).not_to_contain_text("sellers-vendor")
@@ -176,7 +175,7 @@ async def test_an_administrator_dismisses_an_error_and_enters_a_sale_and_a_closu
     await fill(page, {"Last day of dispensing": site.today - timedelta(days=365)})
     await press(page, "Close pharmacy")
     await check(page)
-    await fill(page, {"The last day is correct": True})
+    await fill(page, {"Confirm these dates": True})
     await press(page, "Close pharmacy")
     await expect(page.get_by_text("after its closure")).to_be_visible()
     await check(page)
