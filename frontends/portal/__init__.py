@@ -13,6 +13,7 @@ Words with a special meaning:
 * A *gated* page opens only after the user has set up any required MFA and accepted the terms of use.
 * A *list* is a named, paged query of the back end, and a *notice* is a message that the next page shows once.
 * Tokens, IDs and encryption keys are derived from a ``BrowserSecret`` in a cookie, so any portal process can serve a request.
+* A *draft* is typed text that the browser keeps until its form is saved (``drafts.py``).
 * A form is *stale* if the user has signed in or out since it was shown. Its text is kept as an *unsent form*.
 * A form is *outdated* if what it depends on has changed since it was shown. It is refused once (``shown_records.py``).
 * A *launch* opens one patient's report from a chart in an EHR, and a *schedule* is a pasted list of patients to search for.

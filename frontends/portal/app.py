@@ -25,7 +25,7 @@ from starlette.routing import Mount, Route
 from starlette.staticfiles import StaticFiles
 
 from frontends.patient_report import embedded
-from frontends.portal import cached_pages, documents, saved_schedule, unsent_forms, wording
+from frontends.portal import cached_pages, documents, drafts, saved_schedule, unsent_forms, wording
 from frontends.portal.acting import NotAllowed
 from frontends.portal.form_data import SECRET_INPUT_PREFIX, read_form_data
 from frontends.portal.forms import NOT_SENT
@@ -121,10 +121,21 @@ async def _handle_request(site: Site, rate_limit: RateLimit, page: Page, request
         await context.sent_forms.clear()
     if context.signed_out_identity:
         await saved_schedule.delete_schedule(context)
+    answer = drafts.describe_answer(context, response)
     if request.method == "POST":
-        response = await cached_pages.cache_and_redirect(context, response)
+        response = await _cache_answer(context, page, response)
+    drafts.pass_on(context, response, answer)
     context.set_cookies(response)
     return response
+
+
+async def _cache_answer(context: RequestContext, page: Page, response: Response) -> Response:
+    """Redirect to the answer to a form. Back must not show what a saved form had, except in a report or a confirmation."""
+    if drafts.has_saved(context, response):
+        await cached_pages.delete_refusals(context)
+        return await cached_pages.cache_and_redirect(context, response)
+    has_input = response.status_code != 200 or "anyone" in page.audience  # A registration's review has its answers.
+    return await cached_pages.cache_and_redirect(context, response, has_input=has_input)
 
 
 async def _handle_get(context: RequestContext, page: Page, page_id: str) -> Response:
@@ -166,8 +177,7 @@ async def _handle_post(context: RequestContext, page: Page, rate_limit: RateLimi
         raise HTTPException(400 if is_admitted else 403)
     if is_admitted:
         with _limit_public_forms(context, page, rate_limit):
-            may_take_effect = context.is_form_current or page.takes_stale_forms
-            if may_take_effect and not _is_autosave(context):
+            if context.is_form_current or page.takes_stale_forms:
                 return context.keep_entries(await page.handler(context))
     return await _save_unsent_form(context, page)
 
@@ -186,11 +196,6 @@ def _limit_public_forms(context: RequestContext, page: Page, rate_limit: RateLim
     yield
     if is_counted and context.is_valid_sign_in:
         rate_limit.refund(address)
-
-
-def _is_autosave(context: RequestContext) -> bool:
-    """Return whether the page's script posted the form only to save it, because the session timed out."""
-    return bool(context.posted.get("_unsent"))
 
 
 async def _read_form(context: RequestContext, file_bytes_max: int) -> bool:
@@ -219,13 +224,9 @@ async def _save_unsent_form(context: RequestContext, page: Page) -> Response:
 
 async def _cache_form_input(context: RequestContext, page: Page) -> bool:
     """Cache what the user typed. Return whether it is saved for a later visit, and not for the very next page."""
-    is_public = "anyone" in page.audience and not _is_autosave(context)
     # A form that is not public may name a patient, so only its author gets it back.
-    owner = context.identity if is_public else context.form_author
-    is_saved = await unsent_forms.save_form(context, owner)
-    if not is_saved:
-        if _is_autosave(context):
-            return False
+    owner = context.identity if "anyone" in page.audience else context.form_author
+    if not await unsent_forms.save_form(context, owner):
         raise HTTPException(503)
     is_restored_next = owner == context.identity and _find_prerequisite(context, page) is None
     return not is_restored_next
@@ -247,7 +248,7 @@ async def _restore_unsent_form(context: RequestContext, page: Page) -> Response:
         inputs = [("_token", context.form_token), *context.unsent.without_secrets()]
         response = context.render("problem.html", "Your form was not submitted", text=NOT_SENT, kept=inputs)
     await unsent_forms.delete_form(context)
-    return await cached_pages.cache_and_redirect(context, response)
+    return await cached_pages.cache_and_redirect(context, response, has_input=True)
 
 
 def _find_prerequisite(context: RequestContext, page: Page) -> str | None:

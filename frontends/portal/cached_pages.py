@@ -75,8 +75,11 @@ def page_address(context: RequestContext) -> str:
     return f"{path}?{query}" if query else path
 
 
-async def cache_and_redirect(context: RequestContext, response: Response) -> Response:
-    """Cache an HTML response and return a redirect to it. A response that cannot be cached is returned unchanged."""
+async def cache_and_redirect(context: RequestContext, response: Response, *, has_input: bool = False) -> Response:
+    """Cache an HTML response and return a redirect to it. A response that cannot be cached is returned unchanged.
+
+    A page that ``has_input`` of an unsaved form, as a refusal does, is deleted once that form is saved.
+    """
     if not isinstance(response, HTMLResponse) or "content-disposition" in response.headers or not context.has_cookie:
         return response
     page = KeptPage(
@@ -91,6 +94,8 @@ async def cache_and_redirect(context: RequestContext, response: Response) -> Res
     # A sign-in or sign-out changes the secret, so use the one that the browser will send next.
     cache = SessionCache(context.site, context.next_secret, topic="pages")
     page_id = secrets.token_hex(12)
+    if has_input and context.answered_forms:
+        page_id = f"{_name_group(context, context.answered_forms[0])}.{page_id}"
     is_signed_in = context.visitor is not None
     # ``is_of_user`` selects the disk quota: signed-in users have a larger one than anonymous visitors.
     if not await cache.put(f"page {page_id}", page.model_dump_json().encode(), is_of_user=is_signed_in):
@@ -122,6 +127,16 @@ async def find_bookmarked_url(context: RequestContext, bookmark: str) -> str | N
 async def delete_pages(context: RequestContext) -> None:
     """Delete all pages that were cached under the request's session secret."""
     await _open_page_cache(context).clear()
+
+
+async def delete_refusals(context: RequestContext) -> None:
+    """Delete the cached pages that have earlier input of the form that this request has saved."""
+    for name in context.answered_forms:
+        await _open_page_cache(context).remove_group(f"page {_name_group(context, name)}")
+
+
+def _name_group(context: RequestContext, form_name: str) -> str:
+    return context.secret.derive("refusals", context.request.url.path, form_name).hex()[:8]
 
 
 def _open_page_cache(context: RequestContext) -> SessionCache:

@@ -46,7 +46,7 @@ from frontends.server_common.client_address import get_client_address
 from messages.answer import Answer
 from messages.errors import BrokerAway, Invalid, Unanswered
 from messages.list import PUBLIC_LISTS, ListPage, ListRequested
-from messages.message import Message
+from messages.message import Message, is_worth_waiting_for
 from messages.session import SessionChecked, SignedIn, session_hash
 
 log = structlog.get_logger("pmp.portal")
@@ -106,6 +106,8 @@ class RequestContext:
     """Whether one of these records has changed since the posted or unsent form was shown."""
     was_sent: bool = field(default=False, init=False)
     """Whether the posted form has been sent. A second click sees its own change, repeats the message, and gets the same reply."""
+    was_query: bool = field(default=False, init=False)
+    """Whether the form's last message only asked for something, as a search or a check does."""
     entries: list[str] = field(default_factory=list, init=False)
     """Text that the user typed, and that its form cannot show any more. The layout shows it instead."""
 
@@ -199,10 +201,25 @@ class RequestContext:
         """Return the ``identity`` to which the posted form was shown. It is empty if that was not in this browser."""
         return self.browser.unlock(self.posted.get("_token").partition(".")[2])
 
+    # Drafts.
+
     @property
-    def typing_key(self) -> str:
-        """Return the key with which the page's script encrypts drafts. It changes when the session ends."""
-        return self.secret.derive("typing", self.identity).hex()
+    def draft_secret(self) -> BrowserSecret:
+        """Return the secret with which the page's script encrypts drafts. A user's outlasts the session."""
+        lasting_secret = self.browser if self.visitor else self.secret
+        return BrowserSecret(lasting_secret.derive("drafts", self.identity).hex())
+
+    @property
+    def has_subject(self) -> bool:
+        """Return whether the path names what the page's forms are about. A visitor may be anybody, and so has none."""
+        return bool(self.path and self.visitor)
+
+    @property
+    def answered_forms(self) -> list[str]:
+        """Return the names of the forms whose input this request has brought, beginning with the first step."""
+        names = [form.name for form in self.forms if form.is_posted]
+        name = (self.posted.get("_form") or self.unsent.get("_form"))[:100]  # A cookie must hold it.
+        return [*names, name] if name and name not in names else names
 
     # The session.
 
@@ -289,6 +306,7 @@ class RequestContext:
         """
         fields = add_acting_user(model, fields, self.visitor, is_staff=self.is_staff, acting=acting)
         await self.note_taking_effect()
+        self.was_query = not is_worth_waiting_for(model.kind)
         try:
             return await self._sender.send(model, fields, file_name=fields.get("file_name", ""))
         except Waiting:

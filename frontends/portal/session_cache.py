@@ -84,6 +84,12 @@ class SessionCache:
         for quota in (_USERS, _VISITORS):
             await asyncio.to_thread(_unlink, self._path(name, quota))
 
+    async def remove_group(self, group: str) -> None:
+        """Delete the entries whose names begin with this text and a dot."""
+        for file in await asyncio.to_thread(_list_files, self._folder):
+            if file.path.name.startswith(self._hash(group)):
+                await asyncio.to_thread(_unlink, file.path)
+
     async def clear(self) -> None:
         """Remove everything."""
         await asyncio.to_thread(shutil.rmtree, self._folder, ignore_errors=True)
@@ -97,7 +103,10 @@ class SessionCache:
         return SecretBox(self.secret.derive("shelf key", self.topic))
 
     def _path(self, name: str, quota: _Share) -> Path:
-        return self._folder / (self.secret.derive("shelf file", name).hex()[:32] + quota.suffix)
+        return self._folder / ("".join(map(self._hash, name.split(".", 1))) + quota.suffix)
+
+    def _hash(self, name: str) -> str:
+        return self.secret.derive("shelf file", name).hex()[:32]
 
     # Meanwhile, the sweep may remove the empty folder, or another request may evict the temporary file.
     @retry(retry=retry_if_exception_type(FileNotFoundError), stop=stop_after_attempt(3), reraise=True)

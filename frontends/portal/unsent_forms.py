@@ -1,7 +1,6 @@
 """Save the input of a form whose session had ended, until its author opens the page again in the same browser.
 
-The hidden inputs ``_token`` (the CSRF token), ``_id`` (the form's ID) and ``_unsent`` (an autosave flag) belong to the
-portal.
+It also serves browsers without scripts, which have no drafts.
 """
 
 import json
@@ -19,7 +18,7 @@ async def save_form(context: RequestContext, owner: str) -> bool:
 
     ``owner`` is the identity of the user who may get the form back.
     """
-    fields_json = json.dumps(context.posted.without_secrets("_token", "_unsent")).encode()
+    fields_json = json.dumps(context.posted.without_secrets("_token")).encode()
     return await _open_form_cache(context, owner).put(
         context.posted.get("_id"), fields_json, is_of_user=owner != VISITOR
     )

@@ -164,6 +164,8 @@ async def test_enter_resumes_the_component_whose_link_was_followed(tmp_path) -> 
         await page.wait_for_url("**/broker#why-mail")
         assert await violations(page) == []
         await page.keyboard.type("It is back.")
+        await page.evaluate("document.activeElement.blur(); document.getElementById('rows').append('old'); refresh()")
+        await page.focus("#why-mail")
         async with page.expect_navigation():
             await page.keyboard.press("Enter")
         assert "mail has been resumed" in await page.inner_text("main")

@@ -60,6 +60,16 @@ async def fill(page, answers):
             await one.fill(answer)
 
 
+async def draft(page, answers):
+    """Type, and wait until the script has stored it."""
+    stored = "JSON.stringify(sessionStorage)"
+    await page.wait_for_load_state()
+    for label, answer in answers.items():
+        before = await page.evaluate(stored)
+        await fill(page, {label: answer})
+        await page.wait_for_function(f"before => {stored} !== before", arg=before)
+
+
 async def press(page, name):
     """Press Enter on a button or link, and wait for the next page. One in the page's own part comes first."""
     for part in (page.locator("main"), page):

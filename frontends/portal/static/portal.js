@@ -48,18 +48,12 @@ if (warning) {
     if (isCurrent()) localStorage.setItem("pmp-ends-at", endsAt);
   };
   let warnedOf = 0;
-  let unsent = document.querySelector("main form .wrong")?.closest("form");
-  for (const type of ["input", "restored"]) document.addEventListener(type, ({ target }) => (unsent = target.closest("form")));
-  // The page must leave the screen. The portal keeps the text for the user's next sign-in, and does not act on it.
+  // The page must leave the screen, also when another tab signs out. typed.js has its text.
   const leave = () => {
     clearInterval(timer);
-    if (unsent?.method !== "post") return location.replace(location.pathname + location.search);
-    unsent.append(Object.assign(document.createElement("input"), { type: "hidden", name: "_unsent", value: "yes" }));
-    for (const input of unsent.querySelectorAll("[type=file], [name^=secret-]")) input.disabled = true;
-    unsent.submit();
+    location.reload();
   };
-  // A sign-out in another tab also takes reports off the screen. Whoever is writing may finish.
-  addEventListener("storage", () => isCurrent() || unsent || leave());
+  addEventListener("storage", () => isCurrent() || leave());
   lastsFor(warning.dataset.seconds);
   // The end is compared with the clock, because timers stand still while a computer sleeps.
   const timer = setInterval(() => {

@@ -2,7 +2,7 @@
 
 from playwright.async_api import expect
 
-from tests.portal.chromium import fill, press
+from tests.portal.chromium import draft, fill, press
 from tests.portal.patients import asking, fills, new_last_name
 
 _STORED = "JSON.stringify([sessionStorage, localStorage, history.state])"
@@ -26,8 +26,7 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
     await report.goto(page.url)
 
     await press(page, "Report a concern about a patient")
-    await observed.fill("Asked for early refills.")
-    await page.wait_for_function("() => sessionStorage.getItem(`pmp-typed-${history.state?.typed}`)")
+    await draft(page, {"What did you observe?": "Asked for early refills."})
     await page.go_back()
     await expect(heading).to_contain_text(last_name)
     await page.go_forward()
@@ -37,20 +36,12 @@ async def test_back_reload_and_other_tabs_lose_nothing_and_leave_nothing(site):
     await other.goto("/search")
     await press(other, "Sign out")
     await expect(report.get_by_role("heading", level=1)).to_have_text("Sign in")
-    await press(page, "Submit concern")
+    await expect(heading).to_have_text("Sign in")
     await fill(page, {"Email address": doctor.email, "Password": doctor.password})
     await page.get_by_role("button", name="Show password").click()
     await expect(page.get_by_label("Password")).to_have_attribute("type", "text")
-    await page.clock.install()
     await press(page, "Sign in")
-    await expect(page.get_by_role("alert")).to_contain_text("not submitted")
-    await expect(observed).to_have_value("Asked for early refills.")
-
-    await observed.fill("Asked twice.")
-    async with page.expect_navigation():
-        await page.clock.fast_forward("16:00")  # The script hands in the text. The workers' clock has not moved.
-    await expect(page.get_by_role("alert")).to_contain_text("not submitted")
-    await expect(observed).to_have_value("Asked twice.")
+    await expect(observed).to_have_value("")
 
     await press(page, "Sign out")
     for _ in range(await page.evaluate("history.length") - 2):

@@ -4,7 +4,7 @@ from playwright.async_api import expect
 
 from messages.account import AccountDeactivated
 from messages.ticket import TicketOpened
-from tests.portal.chromium import check, fill, press, take_step
+from tests.portal.chromium import check, draft, fill, press, take_step
 from tests.portal.people import ADMIN, ADMINISTRATOR
 from tests.portal.pharmacies import pharmacy
 from tests.portal.registrations import complete_applicant, png, upload
@@ -15,22 +15,12 @@ async def press_enter_in(page, label):
         await page.get_by_label(label).press("Enter")
 
 
-async def draft(page, answers):
-    """Type, and wait until the script has stored it."""
-    stored = "sessionStorage.getItem(`pmp-typed-${history.state?.typed}`)"
-    for label, answer in answers.items():
-        before = await page.evaluate(stored)
-        await fill(page, {label: answer})
-        await page.wait_for_function(f"before => {stored} !== before", arg=before)
-
-
 async def test_an_outdated_form_is_refused_once_and_keeps_both_administrators_entries(site):
     own = await pharmacy(site)
     first, second = [await site.browser(await site.person(ADMIN)) for _ in range(2)]
     for page in (first, second):
         await page.goto(f"/admin/pharmacies/{own.dea}/change")
-    await fill(first, {"Phone number": "860-555-0199", "Name": "Seller Drugs"})
-    await first.wait_for_function("() => sessionStorage.getItem(`pmp-typed-${history.state?.typed}`)")
+    await draft(first, {"Phone number": "860-555-0199", "Name": "Seller Drugs"})
     await fill(second, {"Name": "Buyer Drugs"})
     async with second.expect_navigation():
         await second.get_by_role("button", name="Save changes").dblclick()
