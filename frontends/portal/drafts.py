@@ -22,11 +22,13 @@ def has_saved(context: RequestContext, response: Response) -> bool:
 
 
 def describe_answer(context: RequestContext, response: Response) -> str:
-    """Return the forms that were saved, or whose input the response shows again, as JSON. It is empty without a form."""
+    """Return the forms that were saved, or whose input the response shows again, as JSON."""
     names = context.answered_forms
+    if not names or context.next_secret != context.secret:  # After a sign-in or sign-out, the author is another one.
+        return ""
     saved = names if has_saved(context, response) else []
     shown = names if isinstance(response, HTMLResponse) or context.unsent.texts else []
-    return json.dumps({"path": context.request.url.path, "saved": saved, "shown": shown}) if names else ""
+    return json.dumps({"path": context.request.url.path, "saved": saved, "shown": shown})
 
 
 def pass_on(context: RequestContext, response: Response, answer: str) -> None:

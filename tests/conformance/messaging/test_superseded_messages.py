@@ -156,7 +156,6 @@ SUPERSEDED = {
     "closed pharmacy": Story([register()], register(), [CLOSE_PHARMACY], CLOSING, [("Corner", "2026-06-01")]),
     "reopened pharmacy": Story([register()], CLOSE_PHARMACY, [CLOSE_PHARMACY, edit(reopens=True)], CLOSING, [("Corner", None)]),
     "seller's closing": Story([register()], CLOSE_PHARMACY, [edit(dea="FE1234563")], CLOSING, [("Corner", None)]),
-    "seller's exemption": Story([register()], EXEMPT, [edit(dea="FE1234563")], EXEMPTIONS, []),
     "exemption": Story([register()], EXEMPT, [EXEMPT, END_EXEMPTION], EXEMPTIONS, ["2026-06-10"]),
     "closed case": Story([], open_case(), [open_case(), close_case()], CASES, []),
     "form": Story([], form("Brich"), [form("Birch")], FORM, [1]),
@@ -178,6 +177,7 @@ SUPERSEDED = {
 """These hold even if an earlier release has processed all messages but the last attempt."""
 
 SUPERSEDED_SINCE_UPGRADE = {
+    "seller's exemption": Story([register()], EXEMPT, [edit(dea="FE1234563")], EXEMPTIONS, []),
     "delegate, removed in vain": Story([], link(), [unlink()], LINKS, []),
     "case, closed in vain": Story([], open_case(), [close_case()], CASES, []),
     "ticket, reopened in vain": Story([opened()], TICKET["resolved"], [TICKET["reopened"]], TICKETS, [("open", "high")]),
