@@ -141,15 +141,15 @@ async def test_a_task_about_an_operator_leads_to_the_operators_audit(portal):
 
 @pytest.mark.long
 async def test_the_audit_of_a_request_that_was_taken_back_says_what_happened_in_order(portal):
-    officer = await portal.person(OFFICER)
+    officer, approver = await portal.person(OFFICER), await portal.person(ADMIN)
     await fills(portal, await portal.person(), "Toby", "Quill")
     await portal.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
     await search(portal, officer, "R-1", "Toby", case_number="26-1")
-    decision = {"request_id": "R-1", "administrator": ADMINISTRATOR}
+    decision = {"request_id": "R-1", "administrator": approver.email}
     await portal.does(HistoryRequestDecided, **decision, decision="approve")
     await portal.does(HistoryReportCollected, request_id="R-1", requester=officer.id)
     await portal.does(HistoryRequestDecided, **decision, decision="deny", takes_back=True, reason="The wrong case.")
-    admin = await (await portal.browser(await portal.person(ADMIN))).open(f"/admin/searches/by/{officer.id}")
+    admin = await (await portal.browser(approver)).open(f"/admin/searches/by/{officer.id}")
     await admin.press("Run audit", {"Reason": "A referral."})
     assert re.search("taken back.*Retrieved.*Approved.*Requested a report", admin.text)
-    assert "Search: denied" not in admin.text
+    assert not re.search("Search: denied|Another administrator must review", admin.text)

@@ -126,7 +126,7 @@ async def test_rule_8_a_new_list_replaces_the_old_one(bench: HandlerBench) -> No
         "REG-1: not on the roster dated June 20, 2026 (Example Police)"
     ]
     await bench.send(agency_list(JO, sent_on=bench.today, agency="Other Police"))
-    assert await _dropped(bench) == []
+    assert [account.listed_by for account in await _dropped(bench)] == [("Other Police",)]
 
 
 async def _dropped(bench: HandlerBench) -> list[DelistedAccount]:
