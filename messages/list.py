@@ -466,13 +466,15 @@ class Submission(Shown):
 class MissingRecord(Shown):
     """A record of a failed file that has not taken effect. Its ``status`` is ``new``, ``revise`` or ``void``.
 
-    ``quantity`` is empty if it could not be read, and ``filled_on`` is absent if it cannot be right, such as a future date.
+    ``quantity`` is empty if it could not be read. If the date filled cannot be right, such as a future one,
+    ``is_date_unknown`` is true, and ``filled_on`` is the day on which the file failed.
     """
 
     prescription_number: str
-    filled_on: Day | None = None
+    filled_on: Day
     status: str
     quantity: str | None = None
+    is_date_unknown: bool | None = None
 
 
 class OpenError(Shown):

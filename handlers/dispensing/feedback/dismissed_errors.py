@@ -84,7 +84,7 @@ async def _dismiss_part_of_file(
 def _is_named(record: AwaitedRecord, message: DispenserErrorDismissed) -> bool:
     return (
         record.prescription_number == message.prescription_number
-        and (message.filled_on is None or message.filled_on.isoformat() == record.filled_on)
+        and (message.filled_on is None or record.filled_on in ("", message.filled_on.isoformat()))
         and message.status in (None, record.status)
         and (message.quantity is None or canonical_quantity(message.quantity) == record.quantity)
     )

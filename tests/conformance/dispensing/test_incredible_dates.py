@@ -2,6 +2,7 @@
 
 import pytest
 
+from messages.dispenser import DispenserErrorDismissed
 from tests.helpers.databases import change, repeat_data_migration, rows
 from tests.helpers.pharmacy_files import file, hand_in
 from tests.helpers.reporting_month import CONTACT, ReportingMonth, fill
@@ -54,6 +55,16 @@ async def test_a_credible_date_must_still_match(month, fault, fails):
     await repeat_data_migration(month.store, "1800_credible_dates")
     await month.send_file(4, fill(3, number="RX2"))
     assert await awaited_days(month) == ["2026-06-02"]
+
+
+async def test_a_missing_record_without_a_date_can_be_dismissed_as_it_is_listed(month):
+    await send(month, fill(2, DSP05="20260610"), fails=True)
+    (error,) = await month.read_list("open_errors", address=CONTACT)
+    (record,) = error.missing_records
+    assert (record.filled_on, record.is_date_unknown) == (error.reported_on, True)
+    named = {"prescription_number": "RX2", "filled_on": record.filled_on}
+    await month.send(DispenserErrorDismissed(contact=CONTACT, error_id=error.error_id, **named))
+    assert await awaited_days(month) == []
 
 
 async def test_an_unknown_date_is_not_the_last_day_of_a_damaged_file(month):
