@@ -9,7 +9,7 @@ from pydantic import ValidationError
 from pydantic_core import ErrorDetails, from_json
 
 from messages.errors import FieldFault, Invalid
-from messages.message import Message, field_names
+from messages.message import Message, Part, field_names
 from messages.values.field_hints import list_field_hints
 
 # For each error of pydantic: our own code, which never changes, and the text for the sender.
@@ -57,7 +57,7 @@ _IDENTIFIER = re.compile(r"[a-z][a-zA-Z_]{0,39}")
 
 
 def translate_validation_error(
-    error: ValidationError, model: type[Message], body: bytes | dict[str, object]
+    error: ValidationError, model: type[Message | Part], body: bytes | dict[str, object]
 ) -> Invalid:
     """Return the error for a body that does not fit its model. The body is either valid JSON or the fields themselves."""
     details = error.errors(include_input=False, include_url=False)
@@ -69,7 +69,7 @@ def translate_validation_error(
     text = (
         f"{faults[0].field}: {faults[0].text}."
         if error_count == 1
-        else f"{model.kind} has {error_count} invalid fields."
+        else f"{getattr(model, 'kind', model.__name__)} has {error_count} invalid fields."
     )
     return Invalid(" ".join([text, *list_field_hints(model, details)]), faults=faults)
 

@@ -15,7 +15,7 @@ for mistake in (
     lambda: AccountLoginAttempted(**FIELDS),
     lambda: AccountLoginAttempted.model_validate(FIELDS),
     lambda: AccountLoginAttempted.model_validate_json('{"address": "bo@example.org", "password": "x", "other": 1}'),
-    lambda: Criteria(last_name="", first_name="Robin", date_of_birth="1980-02-14"),
+    lambda: Criteria(last_name="", first_name="", date_of_birth="1980-02-14"),
     lambda: TypeAdapter(AccountLoginAttempted).validate_python(FIELDS),  # FastAPI validates a request body in this way.
     lambda: MissingDays.model_validate({}),
 ):

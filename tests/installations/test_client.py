@@ -149,7 +149,7 @@ def test_one_except_clause_catches_an_invalid_field_and_pydantics_error_stays(ap
         "address -",
         *["address value_error"] * 2,
         "other extra_forbidden",
-        "last_name string_too_short",
+        "first_name string_too_short",
         "- value_error",
         "- missing",
     ]
