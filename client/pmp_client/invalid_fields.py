@@ -33,7 +33,12 @@ def raise_invalid_from(model: Any) -> None:
     """Wrap the ways to build this pydantic model and its subclasses. FastAPI uses none of them for a request body."""
     model.__init__ = _translating(model.__init__)
     for name in ("model_validate", "model_validate_json"):
-        setattr(model, name, classmethod(_translating(getattr(model, name).__func__)))
+        setattr(model, name, classmethod(_translating(_call_next(model, name))))
+
+
+def _call_next(model: Any, name: str) -> Callable[..., object]:
+    """Call the next class's method, which is not always pydantic's, because a record is both a part and a message."""
+    return lambda owner, *args, **options: getattr(super(model, owner), name)(*args, **options)
 
 
 def _translating(build: Callable[..., object]) -> Callable[..., object]:

@@ -10,6 +10,7 @@ from pydantic import TypeAdapter, ValidationError
 FIELDS = {"address": "nobody", "password": "Plain-Secret-99!"}
 
 print(__version__)
+FakeSyncPublisher().publish("dispensation.record_submitted", {"days_supply": "none"})  # The workers judge a record.
 for mistake in (
     lambda: FakeSyncPublisher().ask("account.login_attempted", FIELDS),
     lambda: AccountLoginAttempted(**FIELDS),
