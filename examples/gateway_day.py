@@ -8,6 +8,7 @@ from datetime import UTC, datetime
 from pmp_client import BrokerAway, Rejected, SyncPublisher, new_message_id
 from pmp_client.messages.dispensation import DispensationRecordsSubmitted
 from pmp_client.messages.list import ListedFault, ListedRecord
+from pmp_client.messages.results import RecordKey
 
 PHARMACY = "BE7654329"
 TODAY = datetime.now(UTC).astimezone().date()
@@ -58,13 +59,18 @@ def submit(*records: Mapping[str, object]) -> str:
 fills = {number: FILL | {"prescription_number": number} for number in ("910001", "910002", "910003")}
 submission_id = submit(fills["910001"], fills["910002"] | {"days_supply": 1000}, fills["910003"])
 for fault in pmp.rows(ListedFault, "faults", only=submission_id):
-    print(f"{fault.severity} in {fault.prescription}: {fault.message}")
+    state = "closed" if fault.is_closed else fault.severity
+    print(f"{fault.check_id} in {fault.prescription} ({state}): {fault.message}")
 
 # Correct that record, and void a fill that was canceled.
 submit(fills["910002"], fills.pop("910003") | {"status": "void"})
 
 # Compare the PMP's active records with ours.
 records = pmp.rows(ListedRecord, "records", only=PHARMACY, from_on=TODAY, to_on=TODAY)
-held = {record.prescription_number for record in records if record.state == "active"}
-print("Missing at the PMP:", sorted(fills.keys() - held))
-print("Only at the PMP:", sorted(held - fills.keys()))
+held = {record.key for record in records if record.state == "active"}
+ours = {
+    RecordKey(dispenser=PHARMACY, prescription_number=rx, filled_on=TODAY, fill_number=0, quantity="30", partial_fill=0)
+    for rx in fills
+}
+print("Missing at the PMP:", list(ours - held))
+print("Only at the PMP:", list(held - ours))
