@@ -20,8 +20,9 @@ async def read_cautions(site, request_id):
 
 
 @pytest.mark.long
-async def test_an_earlier_error_causes_the_caution_until_it_is_corrected(empty_store_url, tmp_path):
-    async with upgraded("format17", empty_store_url, tmp_path) as site:
+@pytest.mark.parametrize("name", ["format17", "format19"])
+async def test_an_earlier_error_causes_the_caution_until_it_is_corrected(name, empty_store_url, tmp_path):
+    async with upgraded(name, empty_store_url, tmp_path) as site:
         rejected = json_record("RX20", dispenser={"dea": "BX1234563"}, written_on="2026-06-05", filled_on="2026-06-05")
         refill = rejected | {"filled_on": "2026-06-11", "fill_number": 1}
         await site.send("dispensation.record_submitted", refill, sender="gateway")

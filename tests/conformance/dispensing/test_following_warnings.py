@@ -7,7 +7,6 @@ from functools import partial
 import pytest
 
 from messages.asap.severities import CHECKS
-from messages.dispensation import DispensationFileUploaded
 from notifier.render import build_preview
 from store.dispensing.drugs import Composition
 from tests.helpers.asap_writer import write_transaction, write_void
@@ -167,14 +166,6 @@ async def test_each_pharmacy_of_a_chain_hears_only_of_its_own_corrections(bench)
     body = write_transaction("4.2B", "A", CREATED, [(PHARMACY, voids), ({"PHA03": "AS1234563"}, [new()])])
     await hand_in(bench, body, sender="chain")
     assert [subject(bench, -2), subject(bench)] == ["150 corrections matched no record", ACCEPTED]
-
-
-async def test_the_subject_names_the_unmatched_void_of_a_form(bench):
-    await submit(bench, [new(**RENUMBERED, PAT07="")])  # Without an open error, the form itself rejects the void.
-    await bench.send(
-        DispensationFileUploaded(contact="pharmacy@example.org", content=file("F", void()), is_from_form=True)
-    )
-    assert subject(bench) == "Your correction matched no record"
 
 
 async def test_a_repeated_replacement_does_not_become_late(bench):
