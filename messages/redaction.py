@@ -11,6 +11,7 @@ from itertools import islice
 from messages.asap.table import VERSIONS, get_segment_fields
 from messages.asap.validation_errors import mask_with_length
 from messages.codec import safe_field_name
+from messages.errors import Malformed
 from messages.files.text import convert_to_utf8
 
 _FIELDS_MAX = 200
@@ -18,12 +19,13 @@ _FIELDS_MAX = 200
 
 def describe_redacted_body(body: bytes) -> list[tuple[str, str]]:
     """Return each field with the shape of its value. For an ASAP file, return each segment type with its count."""
-    size, body = len(body), convert_to_utf8(body)
-    if body.startswith(b"TH"):  # An ASAP file begins with its transaction header.
-        return _count_segments(body)
+    size = len(body)
     try:
+        body = convert_to_utf8(body)
+        if body.startswith(b"TH"):  # An ASAP file begins with its transaction header.
+            return _count_segments(body)
         document = json.loads(body)
-    except ValueError, RecursionError:
+    except Malformed, ValueError, RecursionError:
         return [("body", f"{size} bytes, not JSON")]
     try:
         shapes = list(islice(_walk_fields(document, ""), _FIELDS_MAX + 1))

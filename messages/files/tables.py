@@ -206,7 +206,7 @@ def read_lines(stream: IO[bytes]) -> Generator[str]:
     Raises:
         Malformed: a line is longer than ``LINE_CHARS_MAX``, contains a null byte, or ends inside a character.
     """
-    for number, line in enumerate(_split_lines(read_blocks(stream)), start=1):
+    for number, line in enumerate(_split_lines(read_blocks(stream, marks_cut=True)), start=1):
         if len(line) > LINE_CHARS_MAX:
             raise Malformed(f"Line {number} has more than {LINE_CHARS_MAX:,} characters.")
         text = _EMPTY_TEXT.sub("", line) if "\0" in line else line

@@ -26,6 +26,7 @@ FORMS = {
     **{name: CLEAN.encode(name) for name in ("utf-8", "utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "cp1252")},
     **{repr(mark): CLEAN.replace(",", mark).encode() for mark in (";", "\t", "|", " , ")},
     **{repr(end): CLEAN.replace("\n", end).encode() for end in ("\r\n", "\r", "\n\n", "\n,,\n")},
+    "two marks": f"\ufeff{CLEAN}".encode("utf-8-sig"),
     "mixed": CLEAN.encode().replace("Š".encode(), b"\x8a"),
     "mixed with a mark": CLEAN.encode("utf-8-sig").replace("Š".encode(), b"\x8a"),
     "zero bytes for empty texts": CLEAN.replace(",\n", ",\0\n").encode("cp1252"),
@@ -96,6 +97,7 @@ REFUSED = {
     "or uncompressed": gzip.compress(b" " * (LIMITS.bytes_max + 1)),
     "Line 1 has more": b"x" * (LINE_CHARS_MAX + 1),
     "Line 3 ends in the middle of a character": CLEAN.encode("utf-16")[:-1],
+    "Line 2 ends in the middle of a character": "name,zip_code,town\nAl,06103,San José".encode()[:-1],
     "Line 4 contains a null byte": CLEAN.encode() + b"\0\0",
     "name of a file in the archive": zipped({"Peña.csv": CLEAN}).replace("Peña".encode(), b"Pe\xf1as"),
 }
