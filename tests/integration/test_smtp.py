@@ -142,6 +142,18 @@ async def test_starttls_with_login(tmp_path: Path) -> None:
     assert len(sink.mails) == 1
 
 
+async def test_a_server_that_takes_no_login_is_a_wrong_setting(tmp_path: Path) -> None:
+    """Otherwise its refusal to relay would count against each recipient, and the emails would not wait."""
+    ca_file, context = certificate(tmp_path)
+    async with MailSink(tls_context=context, login=("pmp", "right")) as sink:
+        sink.fail("auth", Say("503 5.5.1 Authentication not enabled"), times=None)
+        asked = settings(sink, tls="starttls", ca_file=ca_file, username="pmp", password="right")
+        async with SmtpTransport(asked) as transport:
+            outcome = await transport.send(example_mail(), nothing)
+    assert isinstance(outcome, ServerMisconfigured)
+    assert "503" in outcome.why
+
+
 async def test_rule_63_a_site_names_whom_it_trusts_and_how_it_greets(tmp_path: Path) -> None:
     """By settings: a certificate that the system does not know, and a full name for servers that insist on one."""
     ca_file, context = certificate(tmp_path)
