@@ -13,6 +13,7 @@ from frontends.cli.output import progress_bar
 from frontends.cli.program_staff.drug_loads import LIMITS, read_stream
 from handlers.drugs.table import DrugFiles
 from messages.errors import Malformed, Misconfigured, Permanent, Transient
+from messages.http_client import drop_socks_proxies
 from messages.tls import client_context, explain_certificate_error
 from workers.infrastructure.temporary_files import open_temporary_file
 from workers.settings.verified_tls import refuse_unverified_address
@@ -31,10 +32,11 @@ def download(url: str, into: IO[bytes], *, exempt: Collection[str], quiet: bool)
 
     Raises:
         Transient: The server is unavailable, refuses the request, or stops before the end.
-        Misconfigured: The URL, or one that it redirects to, has no verified TLS (rule 63).
+        Misconfigured: The URL, or one that it redirects to, has no verified TLS (rule 63), or the proxy is not supported.
         Malformed: The file is too large.
     """
     _check_address(url, exempt)
+    drop_socks_proxies()
     try:
         with (
             httpx2.Client(

@@ -33,6 +33,7 @@ from frontends.portal.launch import oauth
 from frontends.portal.launch.keys import LaunchKeys
 from frontends.portal.site import Ehr
 from frontends.server_common.guard import is_loopback
+from messages.http_client import drop_socks_proxies
 from messages.tls import current_client_context, explain_certificate_error
 
 # httpx2 logs each URL, and one of them contains the patient's ID. httpcore2 logs the response headers.
@@ -157,6 +158,7 @@ class EhrClient:
 
     def _create_http_client(self) -> httpx2.AsyncClient:
         """Return a client for one step, so that no cookie of the EHR passes from one user to another."""
+        drop_socks_proxies()
         headers = {"Accept": "application/json", "Accept-Encoding": "identity"}
         return httpx2.AsyncClient(
             verify=current_client_context(), headers=headers, follow_redirects=False, timeout=None

@@ -237,6 +237,28 @@ def test_rule_63_each_redirect_is_checked_before_it_is_followed(pmp, served, mon
     assert served["paths"] == ["/ndctext.zip", "/verified"]
 
 
+@pytest.mark.parametrize("socks_scheme", ["socks", "socks5"])
+@pytest.mark.parametrize(("proxy_scheme", "no_proxy"), [("http://", ""), ("", ""), ("http://", "127.0.0.1")])
+def test_a_socks_proxy_beside_the_http_proxy_is_ignored(pmp, served, monkeypatch, socks_scheme, proxy_scheme, no_proxy):
+    """The server is its own proxy, and then gets the whole URL instead of the path."""
+    url = os.environ["PMP_DRUG_DIRECTORY_URL"]
+    address = url.split("/")[2]
+    proxies = {"http_proxy": proxy_scheme + address, "all_proxy": f"{socks_scheme}://{address}", "no_proxy": no_proxy}
+    for name, value in proxies.items():
+        monkeypatch.setenv(name, value)
+        monkeypatch.setenv(name.upper(), value)
+    served.update(status=503, body=b"", missing=0)
+    assert "returned HTTP 503" in pmp("drugs", "update")[2]
+    assert served["paths"] == ["/ndctext.zip" if no_proxy else url]
+
+
+def test_a_socks_proxy_for_https_is_a_wrong_setting(pmp, served, monkeypatch):
+    address = os.environ["PMP_DRUG_DIRECTORY_URL"].split("/")[2]
+    monkeypatch.setenv("https_proxy", f"socks5://{address}")
+    code, _, err = pmp("drugs", "update")
+    assert (code, "https_proxy" in err, served) == (78, True, {})
+
+
 def test_an_update_loads_the_directory_and_a_failed_one_leaves_the_table(pmp, served):
     directory = zipped({name: (SAMPLES / name).read_bytes() for name in ("package.txt", "product.txt")})
     pmp("drugs", "load", "--example")
