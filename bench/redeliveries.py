@@ -16,8 +16,8 @@ import structlog
 from bench import usage
 from bench.comparison import in_turn
 from bench.load import RECORD_KIND, record_body
-from messages.codec import JSON, encode
-from messages.envelope import Envelope
+from messages.codec import encode
+from messages.envelope import JSON, Envelope
 from messages.errors import Misconfigured
 from messages.message import GROUPS
 from tests.helpers.databases import rows

@@ -1,5 +1,6 @@
 """Each benchmark whose figures the manual publishes runs as the manual gives its command, at a small size."""
 
+import importlib
 import re
 import subprocess
 import sys
@@ -29,6 +30,12 @@ def test_a_published_benchmark_prints_its_figures(command):
     )
     assert run.returncode == 0, run.stdout + run.stderr
     assert re.search(r"\d CPU hours$|^The benchmark \w+ took", run.stdout, re.MULTILINE)
+
+
+def test_every_benchmark_can_be_imported():
+    paths = [path for path in (THIS_CHECKOUT / "bench").glob("*.py") if not path.name.startswith("__")]
+    modules = [importlib.import_module(f"bench.{path.stem}") for path in paths]
+    assert "bench.redeliveries" in {module.__name__ for module in modules}
 
 
 def test_another_version_runs_with_its_own_interpreter(tmp_path):
