@@ -3,9 +3,9 @@
 Both checks must know every type of alert. They may keep a patient who reaches no threshold, but never drop one who does.
 """
 
-from collections import defaultdict
+from collections import Counter, defaultdict
 from collections.abc import Collection, Mapping, Sequence
-from typing import assert_never
+from typing import Final, assert_never
 
 from handlers.drugs.derived_fields import complete_drug
 from handlers.program.policy import Policy
@@ -23,6 +23,22 @@ from store.reviews.treatments import PatientRecord, load_patient_records
 type _Records = Collection[tuple[str, PatientRecord]]
 """Records, each with its patient."""
 type _Drugs = Mapping[str, Drug]
+
+_YEARLY_FILLS_MAX: Final = 3000
+"""No person gets over eight fills on every day of a year. A pharmacy may report a clinic's stock like that, as "Office Use"."""
+
+
+def drop_placeholder_patients(records: _Records) -> _Records:
+    """Leave out the patients with too many fills in the year up to their newest. Alerts would mean nothing, and take seconds."""
+    if len(records) <= _YEARLY_FILLS_MAX:
+        return records
+    placeholders = set()
+    for patient, fill_count in Counter(patient for patient, _ in records).items():
+        if fill_count > _YEARLY_FILLS_MAX:
+            days = sorted(record.filled_on for owner, record in records if owner == patient)
+            if days[-_YEARLY_FILLS_MAX - 1] > add_days(days[-1], -365):
+                placeholders.add(patient)
+    return [pair for pair in records if pair[0] not in placeholders]
 
 
 async def select_at_risk(
@@ -72,12 +88,17 @@ async def _drop_used_up(tx: Transaction, opioids: _Records, since: Mapping[str, 
     # Saved days can last for years, so the whole history matters.
     histories = await load_patient_records(tx, {record.patient_key: 0 for record in used_up})
     records = [*opioids, *((record.patient_key, record) for record in histories)]
+    unlimited = await _select_irregular_opioids(tx, records)
+    return [(key, record) for key, record in opioids if key in unlimited or record not in used_up]
+
+
+async def _select_irregular_opioids(tx: Transaction, records: _Records) -> set[str]:
+    """Return the patient keys with an opioid that may save more days than usual."""
     irregular = [
         (key, record) for key, record in records if may_save_more_days(record.days_supply, record.partial_fill)
     ]
     drugs = await load_by_ndc(tx, {ndc for _, record in irregular for ndc in record.products}) if irregular else {}
-    unlimited = {key for key, _ in _group_by_drug_class(irregular, drugs or {})["opioid"]}
-    return [(key, record) for key, record in opioids if key in unlimited or record not in used_up]
+    return {key for key, _ in _group_by_drug_class(irregular, drugs or {})["opioid"]}
 
 
 def _is_used_up(opioid: PatientRecord, day: str) -> bool:
