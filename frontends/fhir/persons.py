@@ -36,8 +36,7 @@ def list_search_names(names: Sequence[Name], today: date, *, default_first_name:
     """Return each name that a pharmacy may have reported, the current one first. The list is empty if no name can be completed.
 
     A missing component of a name is taken from the best name that has it. This keeps a name without the middle name from matching
-    a namesake. ``default_first_name`` is the first name to use if no name has one. A second reading of the
-    given names is added only while a search has room for it.
+    a namesake. ``default_first_name`` is the first name to use if no name has one.
     """
     names = rank_names(names, today)
     best_family = next((name.family for name in names if name.family), None)
@@ -48,6 +47,11 @@ def list_search_names(names: Sequence[Name], today: date, *, default_first_name:
     readings = [
         list(_name_variants(name.family or best_family, name.given or best_given, best_middle)) for name in names
     ]
+    return _limit_readings(readings)
+
+
+def _limit_readings(readings: Sequence[Sequence[OtherName]]) -> list[OtherName]:
+    """Return the first reading of each name, and as many others as a search has room for."""
     sent_names = {first_reading for first_reading, *_ in readings}
     variants = list(dict.fromkeys(chain.from_iterable(readings)))
     additional = [variant for variant in variants if variant not in sent_names]

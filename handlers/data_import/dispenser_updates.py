@@ -46,7 +46,7 @@ def plan_update(
     kept = [field for field, value in changes.items() if _is_edited(field, value, edited)]
     applied = {field: value for field, value in changes.items() if field not in kept}
 
-    new_submitters = [sender for sender in dict.fromkeys(row.submitters) if sender not in existing.submitters]
+    new_submitters = _list_new_submitters(row, existing)
     added_submitters = [sender for sender in new_submitters if not _is_removed(sender, edited)]
     if added_submitters != new_submitters:
         kept.append("submitters")
@@ -60,6 +60,10 @@ def plan_update(
     dispenser = replace(existing, **applied, submitters=(*existing.submitters, *added_submitters))
     kept_columns = tuple("dispenser_kind" if field == "kind" else field for field in kept)
     return DispenserUpdate(dispenser, closed_on, kept_columns)
+
+
+def _list_new_submitters(row: ImportedDispenser, existing: Dispenser) -> list[str]:
+    return [sender for sender in dict.fromkeys(row.submitters) if sender not in existing.submitters]
 
 
 def _differs(existing: Dispenser, field: str, value: Any) -> bool:

@@ -491,11 +491,14 @@ def _score_home(form: NameVariant, other: NameVariant, counts: ValueFrequencies)
         return address_bits
     if is_same_zip and form.street and other.street and _is_next_door(form.street, other.street):
         return _NEXT_DOOR_BITS
+    return _score_different_homes(form, other)
 
+
+def _score_different_homes(form: NameVariant, other: NameVariant) -> float:
     bits = 0
-    if is_same_street:
+    if form.street and form.street == other.street:
         bits = _STREET_ONLY_BITS
-    elif is_same_zip:
+    elif form.zip and form.zip == other.zip:
         bits = _ZIP_ONLY_BITS
     elif form.zip and other.zip:
         bits = _OTHER_ZIP_BITS

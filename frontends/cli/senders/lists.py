@@ -4,7 +4,7 @@ A request on behalf of a person, or for a public list, gets an encrypted reply. 
 one of its own lists, as a pharmacy does.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from datetime import date, datetime
 from typing import Annotated, get_args
 
@@ -74,14 +74,7 @@ async def lists(
             print_stderr("warning: The options have no effect without the name of a list.")
         _print_available_lists(json=json)
         return EXIT_OK
-    named_people = [person for person in people.values() if person]
-    if len(named_people) > 1:
-        raise WrongUse("Specify only one of --as, --applicant, --administrator, --staff and --address.")
-    is_own_list = not named_people and name not in PUBLIC_LISTS
-    if is_own_list and (state or search):
-        raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
-    if is_own_list and on_behalf_of:
-        print_stderr("warning: --on-behalf-of has no effect without --as and the delegate's account.")
+    is_own_list = _check_viewer(name, people.values(), is_filtered=bool(state or search), on_behalf_of=on_behalf_of)
     request_fields = {field: value or None for field, value in options.items()}
     settings = load_site_settings()
     async with Publisher(require_broker_url(settings), app_id=build_operator_app_id(settings)) as publisher:
@@ -101,6 +94,19 @@ async def lists(
     else:
         _show(page)
     return EXIT_OK
+
+
+def _check_viewer(name: ListName, people: Iterable[str], *, is_filtered: bool, on_behalf_of: str) -> bool:
+    """Refuse options that do not fit together. Return whether the list is the broker user's own."""
+    named_people = [person for person in people if person]
+    if len(named_people) > 1:
+        raise WrongUse("Specify only one of --as, --applicant, --administrator, --staff and --address.")
+    is_own_list = not named_people and name not in PUBLIC_LISTS
+    if is_own_list and is_filtered:
+        raise WrongUse("--state and --search require an option that specifies a user, such as --administrator.")
+    if is_own_list and on_behalf_of:
+        print_stderr("warning: --on-behalf-of has no effect without --as and the delegate's account.")
+    return is_own_list
 
 
 async def _request_own_page(publisher: Publisher, name: ListName, options: Mapping[str, object]) -> ListPage:
@@ -183,12 +189,16 @@ def _print_items(page: ListPage) -> None:
     print_table(page.list.replace("_", " ").capitalize(), [name.replace("_", " ") for name in columns], rows)
 
 
+def _format_patient(patient: ListedPatient) -> str:
+    born = f", born {format_inline_date(patient.date_of_birth)}" if patient.date_of_birth else ""
+    return f"{readable_name(patient.first_name)} {readable_name(patient.last_name)}{born}"
+
+
 def _format_cell(value: object) -> object:
     cell = value
     match value:
         case ListedPatient():
-            born = f", born {format_inline_date(value.date_of_birth)}" if value.date_of_birth else ""
-            cell = f"{readable_name(value.first_name)} {readable_name(value.last_name)}{born}"
+            cell = _format_patient(value)
         case LinkedPerson():
             cell = f"{value.name} ({value.id})"
         case Mapping():  # a file status report, or a validation error in one

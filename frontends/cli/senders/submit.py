@@ -106,11 +106,7 @@ async def submit(
         if message_id or gzip is not None or json:  # A refusal would stop a watch that a site already runs this way.
             print_stderr("warning: --message-id, --gzip, --no-gzip and --json have no effect with --watch.")
         return await _watch_folder(watch, timeout_seconds)
-    if not files:
-        raise WrongUse("Specify at least one file.")
-    if message_id and len(files) > 1:
-        raise WrongUse("--message-id can only be used with a single file.")
-    check_readable(files)
+    _check_files(files, message_id)
     settings = load_site_settings()
     exit_code = EXIT_OK
     # A file's status is "not_sent" at first, "unknown" while it is being sent, and finally that of its reply.
@@ -139,6 +135,14 @@ async def submit(
         if json:
             print_json(results[0] if len(files) == 1 else results)
     return exit_code
+
+
+def _check_files(files: tuple[Path, ...], message_id: str) -> None:
+    if not files:
+        raise WrongUse("Specify at least one file.")
+    if message_id and len(files) > 1:
+        raise WrongUse("--message-id can only be used with a single file.")
+    check_readable(files)
 
 
 def _build_result(answer: Answer) -> Report:
