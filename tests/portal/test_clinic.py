@@ -362,3 +362,14 @@ async def test_supervisors_with_one_name_are_told_apart_by_their_addresses(porta
     await portal.does(DelegateLinked, delegate=delegate.email, supervisor=second.email, by="supervisor")
     await browser.open("/search")
     assert all(f"Ann Lee ({one.email})" in browser.text for one in (first, second))
+
+
+async def test_a_veterinarian_who_finds_nobody_reads_the_caution_first(portal):
+    veterinarian = await portal.person("Veterinarian")
+    await fills(portal, veterinarian, "Olga", "Quillfeather")
+    browser = await portal.browser(veterinarian)
+    await browser.open("/search")
+    owner = {"Owner's first name": "Olga", "Owner's last name": "Quillfeather", "Owner's date of birth": BORN_ON}
+    await browser.press("Search", owner | {"This is a current patient": True})
+    assert browser.text.index("correct the species") < browser.text.index("Only animal records")
+    assert "Try searching" not in browser.text
