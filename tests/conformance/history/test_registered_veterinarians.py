@@ -58,3 +58,13 @@ async def test_a_practices_fill_is_uncertain_until_its_entry_is_corrected(clinic
         await register(clinic, PRACTICE, kind)
         assert ("possible_animal" in cautions(await clinic.report())) == is_uncertain
         assert await rows(clinic.office.store, "SELECT has_doubted_fill FROM clinical_alerts") == [(is_uncertain,)]
+
+
+async def test_an_alert_is_uncertain_while_its_prescriber_is_registered_as_a_veterinarian(clinic):
+    await clinic.fill(OPIOID, 120, 15, -1, pharmacy=PHARMACY, prescriber=PRACTICE)
+    await clinic.report()
+    for kind in ("veterinarian", "practitioner"):
+        await register(clinic, PRACTICE, kind)
+        await clinic.report()
+        found = await rows(clinic.office.store, "SELECT has_doubted_fill FROM clinical_alerts")
+        assert found == [(kind == "veterinarian",)]
