@@ -6,7 +6,9 @@ import pytest
 
 from messages.import_ import ImportedReview, ImportReviews
 from messages.patient import IdentifyingFacts
-from tests.helpers.databases import repeat_data_migration
+from store.operations import retention
+from tests.conformance.examples import claim_message, received_message
+from tests.helpers.databases import repeat_data_migration, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, know_drugs
@@ -34,8 +36,8 @@ async def import_and_prescribe(office, *, reviewed, treated, sex="F"):
         )
         for first, last, born_on in reviewed
     ]
-    rows = tuple(ImportedReview(reviewer="SAM", reviewed_at=NOW, patient=patient) for patient in patients)
-    await office.send(ImportReviews(rows=rows))
+    reviews = tuple(ImportedReview(reviewer="SAM", reviewed_at=NOW, patient=patient) for patient in patients)
+    await office.send(ImportReviews(rows=reviews))
     for patient in treated:
         await office.fills(*patient, filled_on=NOW.date())
     await office.read_all()
@@ -53,10 +55,16 @@ async def test_a_review_of_a_twin_neither_excuses_nor_takes_an_excuse_away(offic
     assert await import_and_prescribe(office, reviewed=reviewed, treated=[MARIA, MARIE], sex=sex) == missed
 
 
-async def test_the_upgrade_removes_a_false_missed_review(office, monkeypatch):
+@pytest.mark.parametrize("is_import_old", [False, True])
+async def test_the_upgrade_removes_a_false_missed_review(office, monkeypatch, is_import_old):
     with monkeypatch.context() as patch:
         patch.setattr("handlers.reviews.excuses._Evidence.excuses", lambda *_: False)
-        assert await import_and_prescribe(office, reviewed=[ELIZABETH], treated=[BETH]) == 1
+        reviewed, treated = [ELIZABETH, KATHERINE], [BETH, KATHERINE, KATHRINE]
+        assert await import_and_prescribe(office, reviewed=reviewed, treated=treated) > 0
+    if is_import_old:
+        await claim_message(office.store, received_message())  # The newest message always stays.
+        await office.store.write(lambda tx: retention.delete_messages(tx, NOW.replace(year=2099), page=100))
+        assert await rows(office.store, "SELECT 1 FROM inbox WHERE kind = 'import.reviews'") == []
     await repeat_data_migration(office.store, "2050_imported_excuses")
     await office.read_all()
     assert await office.count("missed_reviews") == 0

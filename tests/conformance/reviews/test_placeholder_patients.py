@@ -25,7 +25,9 @@ async def test_alerts_end_only_above_the_yearly_limit(store, monkeypatch, days_a
         await office.fills("Office", "Use", "1980-01-01", filled_on=NOW.date() - timedelta(days=days))
         await office.read_all()
     for _ in ("counted fill by fill", "rebuilt"):
-        recent = await rows(store, f"SELECT 1 FROM clinical_alerts WHERE raised_on > '{NOW.date() - timedelta(days=7)}'")
+        recent = await rows(
+            store, f"SELECT 1 FROM clinical_alerts WHERE raised_on > '{NOW.date() - timedelta(days=7)}'"
+        )
         assert (bool(recent), await office.count("missed_reviews")) == (has_alert, len(days_ago))
         await TreatmentsProjection(store, office.programme, lambda: NOW, "one").begin_again()
         await office.read_all()
