@@ -1,7 +1,8 @@
 """Let a void cancel the rejected record whose invalid key it repeats (rules 47, 49).
 
 For example, a new record is rejected for its quantity of 0. The pharmacy corrects that as any key: it sends a void with the
-quantity 0, and a new record with 60. If we rejected that void too, the pharmacy would correct it to 60, and remove the real fill.
+quantity 0, and a new record with 60, in either order. If we rejected that void too, the pharmacy might correct it to 60, and
+remove the real fill.
 """
 
 from collections import defaultdict
@@ -9,11 +10,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from handlers.context import AnyContext
-from handlers.dispensing.checks.apply_checks import CheckedSubmission, list_records
+from handlers.dispensing.checks.apply_checks import CheckedSubmission
 from store.dispensing import submissions
 from store.dispensing.correctable_errors import ArrivedRecord, list_awaiting
 from store.dispensing.dispensations import Counts
-from store.dispensing.submissions import OpenError, correction_key
+from store.dispensing.submissions import OpenError
 
 _KEY_FIELDS: Final = frozenset({"DSP05", "DSP06", "DSP09", "DSP13"})
 """The prescription number must be valid, because only that can show that the void means no stored record."""
@@ -31,7 +32,7 @@ async def cancel_rejected_records(
     sender = context.envelope.sender
     arrivals = {
         void: ArrivedRecord(sender, *void.key, created_at, "void", void.awaited.quantity)
-        for void in await _drop_if_record_is_stored(context, voids, checked)
+        for void in await _drop_if_record_is_stored(context, voids)
     }
     awaiting = await list_awaiting(context.tx, list(arrivals.values()), seq=context.seq)
     own_records = {error.identity: error for error in reversed(checked.errors) if error.awaited.status == "new"}
@@ -55,21 +56,10 @@ def _is_void_with_invalid_key(error: OpenError) -> bool:
     )
 
 
-async def _drop_if_record_is_stored(
-    context: AnyContext, voids: Sequence[OpenError], checked: CheckedSubmission
-) -> list[OpenError]:
-    """Leave out each void that may mean a record that was ever stored, or is accepted before it in its submission."""
-    first_lines: dict[str, dict[tuple[str, ...], int]] = defaultdict(dict)
+async def _drop_if_record_is_stored(context: AnyContext, voids: Sequence[OpenError]) -> list[OpenError]:
+    """Leave out each void that may mean a record that an earlier submission has stored, even if that is voided by now."""
+    keys = defaultdict(set)
     prescriptions = {(void.dispenser, void.prescription_number) for void in voids}
     for stored in await submissions.load_stored_records(context.tx, prescriptions):
-        first_lines[stored.identity.prescription_number][stored.key] = 0
-    for sent in list_records(checked.runs):
-        first_lines[sent.content.prescription_number].setdefault(correction_key(sent.content), sent.line)
-    return [
-        void
-        for void in voids
-        if not any(
-            line < void.line and void.is_corrected_by(key)
-            for key, line in first_lines[void.prescription_number].items()
-        )
-    ]
+        keys[stored.identity.prescription_number].add(stored.key)
+    return [void for void in voids if not any(map(void.is_corrected_by, keys[void.prescription_number]))]

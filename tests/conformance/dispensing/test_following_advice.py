@@ -122,14 +122,14 @@ class Pharmacy:
         if "submit the corrected file" in advice:  # It may repair the record too.
             return self.chance.choice([(sent, self.wrong_numbers), ([self.meant], self.numbers)])
         if "resend the void" in advice:
-            later = sent[1:] if "followed by any later records" in advice else []
-            return [changed(self.meant, DSP01=VOID), *later], self.numbers
+            staying = [self.meant] if self.status != VOID and "even if it was already accepted" in advice else []
+            return [changed(self.meant, DSP01=VOID), *staying], self.numbers
         if not advice or (len(sent) > 1 and "No matching record was found to void" in advice):
             return [], {}  # That void had the values of the original record, as the warning asks.
         if self.status != NEW:
             return [self.meant], self.numbers
-        if self.has_wrong_key and self.chance.random() < 0.7:  # That is how the manual changes a key.
-            return [changed(self.spoiled, DSP01=VOID), self.meant], self.numbers
+        if self.has_wrong_key and self.chance.random() < 0.7:  # The manual changes a key so, with the void first.
+            return self.chance.sample([changed(self.spoiled, DSP01=VOID), self.meant], 2), self.numbers
         return [changed(self.meant, DSP01=self.chance.choice([NEW, REVISE]))], self.numbers
 
 
@@ -182,12 +182,33 @@ async def test_a_void_cancels_the_rejected_record_that_it_repeats(gateway, entra
     assert (len(await read_active(gateway, "RX2")), await read_awaited(gateway)) == (1, [])
 
 
+@pytest.mark.parametrize("entrance", ["file", "list"])
+@pytest.mark.parametrize("is_together", [False, True])
+async def test_a_void_may_follow_its_replacement_in_a_submission(gateway, entrance, is_together):
+    records = [fill(2, DSP09="0"), fill(2), fill(2, status=VOID, DSP09="0")]
+    if not is_together:
+        await gateway.submit(entrance, records.pop(0))
+    (reply,) = await gateway.submit(entrance, *records)
+    assert reply.result["faults"][-1]["check_id"] == "R29.canceled"
+    assert (len(await read_active(gateway, "RX2")), await read_awaited(gateway)) == (1, [])
+
+
+@pytest.mark.parametrize("entrance", ENTRANCES)
+@pytest.mark.parametrize("staying", [[fill(2)], []], ids=["dispensed", "canceled"])
+async def test_the_advice_about_a_void_after_the_corrected_record_fits_both_truths(gateway, entrance, staying):
+    for record in (fill(2, DSP09="0"), fill(2), fill(2, status=VOID, DSP09="0")):
+        (reply,) = await gateway.submit(entrance, record)
+    assert "should stay on file, even if it was already accepted" in read_advice(reply)[-1]
+    assert await read_awaited(gateway)
+    await gateway.submit(entrance, fill(2, status=VOID), *staying)
+    assert (len(await read_active(gateway, "RX2")), await read_awaited(gateway)) == (len(staying), [])
+
+
 EARLIER = {
     "nothing": [],
     "stored record": [fill(2)],
     "rejected revision": [fill(2), fill(2, status=REVISE, DSP09="0")],
     "another mistake": [fill(2, PAT18="none")],
-    "corrected record": [fill(2, DSP09="0"), fill(2)],
 }
 
 
@@ -197,5 +218,5 @@ async def test_any_other_void_with_an_invalid_key_is_rejected(gateway, earlier, 
     if earlier and not is_together:
         await gateway.submit("list", *earlier)
     (reply,) = await gateway.submit("list", *(earlier if is_together else []), fill(2, status=VOID, DSP09="0"))
-    assert "resend the void, followed by any later records" in read_advice(reply)[-1]
+    assert "resend the void, followed by each record" in read_advice(reply)[-1]
     assert await read_awaited(gateway)

@@ -244,5 +244,5 @@ async def test_rule_49_only_a_rejected_void_says_that_it_was_not_applied(bench: 
     report = build_preview(bench.written[-1])
     for part in (report.text, report.html):
         text = " ".join(part.split())
-        assert ("resend the void, followed by any later records" in text) == (status == "02")
+        assert ("resend the void, followed by each record" in text) == (status == "02")
         assert "It has not been accepted yet" not in text

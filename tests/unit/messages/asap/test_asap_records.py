@@ -172,7 +172,7 @@ def test_rule_48_a_void_needs_only_the_identifying_fields() -> None:
 
 def test_rule_48_the_text_for_a_wrong_void_does_not_speak_of_a_record() -> None:
     error, warning = check(file_of(record({"DSP01": "02", "DSP05": "", "DSP02": "R" * 26}))).faults
-    assert error.ending.startswith("Then resend the void, followed by any later records of that prescription.")
+    assert error.ending.startswith("Then resend the void, followed by each record of that prescription")
     assert (
         warning.ending
         == "This warning does not cause a rejection. Please correct the issue before your next submission."
