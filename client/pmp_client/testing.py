@@ -1,5 +1,6 @@
 """Test an application without RabbitMQ. The fakes validate messages like the real publishers, but apply no business rule."""
 
+from collections import defaultdict
 from collections.abc import AsyncGenerator
 from typing import Any, override
 
@@ -36,6 +37,8 @@ class FakePublisher(Publisher):
         self._outcome: BaseModel | None = None
         self._rows: dict[str, tuple[Item, ...]] = {}
         self._events: list[Event] = []
+        self._patterns: dict[str, set[str]] = {}
+        self._read_counts = defaultdict[str, int](int)
 
     def sent_of[M: Message](self, message_type: type[M]) -> list[M]:
         """Return the messages of one type that were sent."""
@@ -97,18 +100,22 @@ class FakePublisher(Publisher):
     @override
     async def subscribe(self, queue: str, *patterns: str) -> None:
         require_known_patterns(patterns)
+        if patterns:
+            self._patterns.setdefault(queue, set()).update(patterns)
 
     @override
     async def unsubscribe(self, queue: str, *patterns: str) -> None:
-        pass
+        self._patterns.get(queue, set()).difference_update(patterns)
 
     @override
     async def events(self, queue: str, *patterns: str) -> AsyncGenerator[Event]:
-        require_known_patterns(patterns)
-        for event in list(self._events):
-            if any(matches_event(pattern, event.kind) for pattern in patterns or ["#"]):
+        await self.subscribe(queue, *patterns)
+        while (position := self._read_counts[queue]) < len(self._events):
+            event = self._events[position]
+            # A queue without known patterns was subscribed to before the test.
+            if any(matches_event(pattern, event.kind) for pattern in self._patterns.get(queue, {"#"})):
                 yield event
-                self._events.remove(event)  # Requesting the next event acknowledges this one.
+            self._read_counts[queue] = position + 1  # Requesting the next event acknowledges this one.
 
     @override
     async def connect(self) -> None:

@@ -198,10 +198,21 @@ def test_an_event_that_does_not_fit_its_class_stays_plain(caplog):
 def test_the_fake_yields_matching_events_and_repeats_an_unfinished_one(pmp):
     first, second = (AccountPasswordSetEvent(account_id=name, expires_on=DAY) for name in "ab")
     pmp.prepare_events(first, second)
-    assert list(pmp.events("portal.q", "ticket.*")) == []
+    assert list(pmp.events("portal.tickets", "ticket.*")) == []
     with closing(pmp.events("portal.q", "account.*")) as received:
         assert [next(received), next(received)] == [first, second]
     assert list(pmp.events("portal.q")) == [second]
+
+
+def test_each_of_the_fakes_queues_keeps_its_patterns_and_gets_its_own_copy(pmp):
+    event = AccountPasswordSetEvent(account_id="a", expires_on=DAY)
+    pmp.subscribe("portal.tickets", "ticket.*")
+    pmp.subscribe("portal.earlier", "account.*")
+    pmp.subscribe("portal.removed", "account.*")
+    pmp.unsubscribe("portal.removed", "account.*")
+    pmp.prepare_events(event)
+    assert list(pmp.events("portal.tickets")) == list(pmp.events("portal.removed")) == []
+    assert list(pmp.events("portal.earlier", "ticket.*")) == list(pmp.events("portal.unknown")) == [event]
 
 
 @pytest.mark.parametrize(
