@@ -8,7 +8,7 @@ from messages.import_ import ImportedReview, ImportReviews
 from messages.patient import IdentifyingFacts
 from store.operations import retention
 from tests.conformance.examples import claim_message, received_message
-from tests.helpers.databases import repeat_data_migration, rows
+from tests.helpers.databases import change, repeat_data_migration, rows
 from tests.helpers.histories import SearchOffice
 from tests.helpers.people import open_account
 from tests.helpers.records import NOW, know_drugs
@@ -63,6 +63,7 @@ async def test_the_upgrade_removes_a_false_missed_review(office, monkeypatch, is
         assert await import_and_prescribe(office, reviewed=reviewed, treated=treated) > 0
     if is_import_old:
         await claim_message(office.store, received_message())  # The newest message always stays.
+        await change(office.store, "DELETE FROM outbox")
         await office.store.write(lambda tx: retention.delete_messages(tx, NOW.replace(year=2099), page=100))
         assert await rows(office.store, "SELECT 1 FROM inbox WHERE kind = 'import.reviews'") == []
     await repeat_data_migration(office.store, "2050_imported_excuses")
