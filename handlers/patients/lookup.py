@@ -47,11 +47,13 @@ async def resolve_patient(tx: Transaction, patient: NamedPatient) -> ResolvedPat
     """Return the patient that a message names. Refuse an ID that two people share."""
     key, suffix = _derive_key_and_suffix(patient)
     is_separated, patient_id = await patients.resolve(tx, key, suffix)
-    if is_separated:
+    other_ids: list[str] = []
+    # A ZIP code whose people differ only by their traits stands for all of them (see ``reviewed_patients``).
+    if is_separated and any(person.divided_id for person in await load_separated_people(tx, [key])):
         patient_id, *other_ids = (await load_patient_lookup(tx, [key])).follow(key + suffix)
-        if other_ids or not suffix:
-            text = "More than one patient fits this ID or these details. Use the ID of the specific patient."
-            raise Refuse("told_apart", text, field="patient")
+    if other_ids or (is_separated and not suffix):
+        text = "More than one patient fits this ID or these details. Use the ID of the specific patient."
+        raise Refuse("told_apart", text, field="patient")
     return ResolvedPatient(key, suffix, patient_id)
 
 
