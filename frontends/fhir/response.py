@@ -242,6 +242,8 @@ def _list_findings(report: HistoryReport) -> Iterator[str]:
 def _person_parameter(person: ListedPerson | Similar) -> Json:
     """Return a possible or similar patient, with the number by which the user can choose them."""
     address: list[JsonValue] = [{"city": person.town}] if person.town else []
+    if isinstance(person, ListedPerson) and person.addresses:
+        address = [omit_empty(text=person.addresses[0], city=person.town)]
     patient = omit_empty(resourceType="Patient", **describe_patient(person, person.gender), address=address)
     parts: list[JsonValue] = [{"name": "no", "valuePositiveInt": person.no}, {"name": "patient", "resource": patient}]
     if person.likeness:

@@ -1,5 +1,6 @@
 """Describe a patient whom a search found."""
 
+from collections.abc import Sequence
 from dataclasses import dataclass
 from datetime import date
 from typing import Final
@@ -13,6 +14,7 @@ from store.patients.identities import Identity
 
 _MIDDLE_NAME: Final = "PAT09"
 _NAME_SUFFIX: Final = "PAT11"
+_STREET: Final = "PAT12"
 _CITY: Final = "PAT14"
 
 
@@ -28,6 +30,8 @@ class Match:
     is_exact: bool
     town: str = ""
     """The city in the newest fill."""
+    address: str = ""
+    """The street and ZIP code in the newest fill."""
     middle_name: str = ""
     animal_name: str | None = None
     likeness: Likeness | None = None
@@ -37,9 +41,15 @@ class Match:
     fits_search: bool = False
     """Whether nothing differs from the search. Even so, records that fit several namesakes are not ``is_exact``."""
 
-    def shown(self, no: int) -> ListedPerson:
-        """Return what the user sees of this patient. ``no`` is the patient's number in the list."""
+    @property
+    def _label(self) -> tuple[str | None, ...]:
+        name = self.identity.last_name, self.identity.first_name, self.middle_name, self.animal_name
+        return *name, self.identity.born_on, self.identity.gender, self.town.upper()
+
+    def shown(self, no: int, among: Sequence[Match] = ()) -> ListedPerson:
+        """Return what the user sees of this patient in a list. It has the address only if another entry would look the same."""
         identity = self.identity
+        has_double = any(other._label == self._label and other.address != self.address for other in among)
         return ListedPerson(
             no=no,
             last_name=identity.last_name,
@@ -47,6 +57,7 @@ class Match:
             date_of_birth=date.fromisoformat(identity.born_on),
             gender=identity.gender,
             town=self.town,
+            addresses=(self.address,) if has_double and self.address else None,
             is_exact=self.is_exact or self.fits_search,
             middle_name=self.middle_name,
             animal_name=self.animal_name,
@@ -65,9 +76,15 @@ def build_match(patient: LoadedPatient, identity: Identity, score: float, *, is_
         points=score,
         is_exact=is_exact,
         town=repair_encoding(newest.original(_CITY)),
+        address=format_address(newest),
         middle_name=_choose_middle_name(patient),
         animal_name=read_animal_name(newest.row["species"], newest.original),
     )
+
+
+def format_address(record: ParsedRecord) -> str:
+    """Return a record's street and ZIP code, as in "12 ELM ST 06103"."""
+    return f"{repair_encoding(record.original(_STREET))} {record.zip}".strip().upper()
 
 
 def _add_suffix(identity: Identity, record: ParsedRecord) -> Identity:

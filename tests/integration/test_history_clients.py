@@ -102,6 +102,8 @@ async def test_a_doctor_lists_own_fills_and_a_patient_gets_a_copy(site: Subproce
     code, shown = await run(site, *PMP, "history", "copy", *ROBIN[:-1], "JO", *proof)
     assert (code, "Who accessed these records" in shown, "Sam Prescriber  Physician" in shown) == (0, True, True), shown
     assert "<h2>Access history</h2>" in page.read_text()
+    assert shown.startswith("Release these records only if")  # Standard error comes first, and is no part of the copy.
+    assert "Release these records" not in page.read_text()
     code, shown = await run(site, *PMP, "lists", "tickets")
     assert (code, "open_tickets is for --staff or --administrator" in shown) == (2, True)
     code, shown = await run(site, *PMP, "lists", "tickets", "--as", "ADA")

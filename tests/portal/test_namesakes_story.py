@@ -95,6 +95,12 @@ async def test_two_namesakes_in_one_zip_code_each_get_their_own_records(site):
         await expect(home).to_be_hidden()
         await admin.emulate_media(media="screen")
 
+    await admin.goto("/admin/searches/patient")
+    await fill(admin, DORA | {"Reason for audit": "The patient asked."})
+    await press(admin, "Run audit")
+    for street in HOMES:
+        await expect(main.get_by_role("row").filter(has_text=street)).to_have_count(1)
+
     await site.does(ReviewCaseOpened, account_id=officer.id, case_number="26-1")
     patient = {"first_name": "Dora", "last_name": "Quillfeather", "date_of_birth": BORN_ON}
     await site.does(HistoryRequested, request_id="R-1", requester=officer.id, case_number="26-1", patient=patient)

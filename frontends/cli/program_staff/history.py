@@ -388,6 +388,8 @@ def _print_answer(answer: HistoryAnswer, criteria: Criteria, options: _ReportOpt
     elif answer.report and not options.add and list_similar_persons(answer.report, answer.persons):
         print_stderr("To include a similar patient's fills, run the command again with --add and the patient's number.")
     # A notice is not part of the output that the patient gets.
+    if answer.homes:
+        print_stderr(f"Release these records only if all of these are the patient's: {'; '.join(answer.homes)}.")
     if answer.possible_matches is not None or answer.withholding_cases:
         commands = "".join(f" See `pmp patients show {number}`." for number in answer.possible_matches or ())
         print_stderr(f"{answer.text}{commands}" if answer.report or options.json else commands.strip())

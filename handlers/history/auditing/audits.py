@@ -175,7 +175,7 @@ async def _list_persons(tx: Transaction, choice: _PatientChoice) -> tuple[Audite
     candidates = [match for match in choice.candidates if match.patient_id[:KEY_DIGITS] not in former_keys]
     return tuple(
         AuditedPerson(
-            **match.shown(number).model_dump(exclude={"patient_id"}),
+            **match.shown(number, candidates).model_dump(exclude={"patient_id"}),
             patient_id=match.patient_id,
             is_included=match in choice.selected,
         )

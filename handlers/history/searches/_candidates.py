@@ -5,14 +5,13 @@ The report then offers 2 again as a similar person, and calls a further one 3.
 """
 
 import json
-from collections.abc import Iterable, Mapping
+from collections.abc import Iterable, Mapping, Sequence
 from datetime import timedelta
 from typing import Any, Final
 
 from handlers.context import HandlerContext
 from handlers.outcomes import Refuse
-from handlers.patients.matches import Match
-from handlers.patients.names import repair_encoding
+from handlers.patients.matches import Match, format_address
 from handlers.patients.search import Search
 from messages.history import HistoryPersonChosen
 from messages.history_report import ListedPerson
@@ -22,7 +21,6 @@ from store.history.requests import Request
 AUDIENCES_WITH_SIMILAR: Final = frozenset({"treating", "examiner", "administrator"})
 """The readers whose report also lists other persons who may be the same patient."""
 
-_STREET: Final = "PAT12"
 _PHONE: Final = "PAT17"
 
 type Candidates = Mapping[str, ListedPerson]
@@ -39,10 +37,13 @@ def serialize_candidates(candidates: Candidates) -> str:
     return json.dumps([(patient_id, person.model_dump_json()) for patient_id, person in candidates.items()])
 
 
-def number_matches(matches: Iterable[Match], earlier: Candidates) -> Candidates:
+def number_matches(matches: Sequence[Match], earlier: Candidates) -> Candidates:
     """Return the matches as they are listed. Those among the ``earlier`` candidates keep their numbers."""
     numbers = {patient_id: person.no for patient_id, person in earlier.items()}
-    return {match.patient_id: match.shown(numbers.setdefault(match.patient_id, len(numbers) + 1)) for match in matches}
+    return {
+        match.patient_id: match.shown(numbers.setdefault(match.patient_id, len(numbers) + 1), matches)
+        for match in matches
+    }
 
 
 def add_addresses(candidates: Candidates, search: Search) -> Candidates:
@@ -50,8 +51,7 @@ def add_addresses(candidates: Candidates, search: Search) -> Candidates:
     described = {}
     for patient_id, person in candidates.items():
         newest_first = search.known[patient_id].entries[::-1]
-        homes = (f"{repair_encoding(entry.original(_STREET))} {entry.zip}".strip().upper() for entry in newest_first)
-        addresses = tuple(filter(None, dict.fromkeys(homes)))
+        addresses = tuple(filter(None, dict.fromkeys(map(format_address, newest_first))))
         phones = tuple(filter(None, dict.fromkeys(format_phone(entry.original(_PHONE)) for entry in newest_first)))
         described[patient_id] = person.model_copy(
             update={"patient_id": patient_id, "addresses": addresses, "phones": phones}

@@ -5,7 +5,7 @@ from datetime import timedelta
 import pytest
 
 from handlers.outcomes import DONE, Done
-from messages.history import HistoryPersonChosen
+from messages.history import HistoryPatientAudited, HistoryPersonChosen
 from messages.patient import (
     PatientAlertPosted,
     PatientMerged,
@@ -23,6 +23,7 @@ from tests.conformance.history.namesakes import (
     NEAR_OAK,
     NEAR_PINE,
     OAK,
+    PERIOD,
     STORE,
     UNLINKED,
     Office,
@@ -162,16 +163,36 @@ async def test_an_id_that_cannot_be_divided_is_refused(office):
     assert (await decide(office, PatientToldApart, patient_id=ids["12"])).code == "not_told_apart"
 
 
-async def test_a_zip_code_names_a_patient_only_while_it_has_one(office):
-    async def post_alert():
-        patient = {"facts": DORA | {"gender": "F", "zip": "06103"}}
-        alert = PatientAlertPosted(alert_id="A", author="ADA", patient=patient, concern="misuse", text="Early.")
-        return await office.send(alert)
+async def post_alert(office):
+    patient = {"facts": DORA | {"gender": "F", "zip": "06103"}}
+    alert = PatientAlertPosted(alert_id="A", author="ADA", patient=patient, concern="misuse", text="Early.")
+    return await office.send(alert)
 
+
+async def test_a_zip_code_that_was_divided_by_street_names_a_patient_only_while_it_has_one(office):
     ids = await hold_and_separate(office, ELM, NEAR_PINE)
-    assert (await post_alert()).code == "told_apart"
+    assert (await post_alert(office)).code == "told_apart"
     await decide(office, PatientMerged, patient_id=ids["12"], same_as=(ids["30"],))
-    assert await post_alert() == DONE
+    assert await post_alert(office) == DONE
+
+
+async def test_a_zip_code_is_accepted_after_a_separation_by_middle_name(office):
+    await office.add(ANN, NEAR_PINE | {"PAT09": "BETH"})
+    await office.separate()
+    assert await post_alert(office) == DONE
+
+
+@pytest.mark.parametrize(
+    ("namesake", "addresses"),
+    [(NEAR_PINE, {("12 ELM ST 06103",), ("30 PINE RD 06103",)}), (HILL | {"PAT14": "CHESHIRE"}, {None})],
+    ids=["one city", "two cities"],
+)
+async def test_a_choice_has_addresses_only_if_its_entries_would_look_the_same(office, namesake, addresses):
+    await hold_and_separate(office, ELM, namesake)
+    search = await office.ask("ADA", "Dora", "Quillfeather", "1980-01-01")
+    audit = await office.open(HistoryPatientAudited, requester="JO", patient=DORA, period=PERIOD, reason="Asked.")
+    for persons in (search.persons, audit.audit.persons):
+        assert (len(persons), {person.addresses for person in persons}) == (2, addresses)
 
 
 @pytest.mark.parametrize(

@@ -2,9 +2,12 @@
 
 import json
 from pathlib import Path
+from unittest.mock import AsyncMock
 
 import pytest
 
+from frontends.cli.program_staff import patients
+from handlers.patients.keys import hash_id_suffix
 from store.contract import Transaction
 from store.patients import proposals
 from tests.helpers.records import NOW
@@ -55,3 +58,17 @@ def test_a_wrong_decision_is_not_sent(proposed: Path, pmp: Pmp, command: str, no
     """One person cannot be merged with nobody, two separate ones are separate, and an administrator has an address."""
     code, _, err = pmp("patients", command, no, "--why", "a call", "--as", "nobody")
     assert (code, advice in err) == (2, True), err
+
+
+def test_separated_patients_are_merged_by_id_or_zip_code(
+    proposed: Path, pmp: Pmp, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It takes two of them, and a possible match takes neither option."""
+    send = AsyncMock(return_value=0)
+    monkeypatch.setattr(patients, "_send_decision", send)
+    first, decision = ONE + "1" * 8, ("--why", "a call", "--as", "a@example.org")
+    assert pmp("patients", "merge", "2", "--id", first, *decision)[0] == 2
+    assert pmp("patients", "merge", "1", "--id", first, "--id", OTHER, *decision)[0] == 2
+    assert pmp("patients", "merge", "2", "--id", first, "--zip", "06103", *decision)[0] == 0
+    (call,) = send.await_args_list
+    assert call.args[1] == {"patient_id": first, "same_as": (ONE + hash_id_suffix(ONE, "06103"),)}

@@ -159,6 +159,14 @@ def test_a_choice_between_equal_names_says_what_differs():
     assert "differ in ID number" in json.dumps(answered("choose", persons=persons))
 
 
+@pytest.mark.parametrize("lists_persons", [True, False])
+def test_a_namesake_s_address_is_given_only_with_the_list_of_persons(lists_persons):
+    persons = (ListedPerson(**BILL, addresses=("12 ELM ST 06103",)),)
+    answer = HistoryAnswer(message_id="m", request_id="r", outcome="choose", persons=persons)
+    written = json.dumps(build_parameters_response(answer, SOURCE, lists_persons=lists_persons))
+    assert ("12 ELM ST 06103" in written) is lists_persons
+
+
 def test_a_choice_with_one_exact_match_does_not_assume_that_other_names_were_sent():
     persons = tuple(ListedPerson(**BILL | {"no": no}, is_exact=no == 1) for no in (1, 2, 3))
     assert "If you sent several names" in json.dumps(answered("choose", persons=persons))

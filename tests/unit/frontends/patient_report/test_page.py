@@ -178,6 +178,12 @@ def test_an_animal_without_fills_says_nothing_about_its_owner():
     assert "Rex, an animal owned by Robin Example" in answer_page(nobody, made.criteria, "ADA")
 
 
+def test_a_choice_shows_the_address_that_tells_a_namesake_apart():
+    persons = (ListedPerson(**BILL, addresses=("12 ELM ST 06103",)),)
+    answer = HistoryAnswer(message_id="m", request_id="r", outcome="choose", text="Select one.", persons=persons)
+    assert "12 ELM ST 06103" in answer_page(answer, report().criteria, "ADA")
+
+
 def test_a_time_that_begins_with_the_period_may_be_longer():
     high = Indicator(rule="daily_mme", day=report().period.from_on, last_day=TODAY, value=95, threshold=90, fills=(1,))
     assert "since December 8, 2025 or earlier" in report_summary(report(fill(1, 5, **OXYCODONE), indicators=(high,)))
