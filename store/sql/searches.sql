@@ -162,20 +162,28 @@ WHERE criteria <> '' AND CAST(nullif(criteria, '') AS json) ->> 'date_of_birth' 
 
 -- name: decisions_by
 -- Each "decisions" query returns the decided requests, whose decision or take-back may be in the period.
-SELECT * FROM history_requests
+SELECT requester_id, state, criteria, other_names, animal, subject, case_number, patient_ids, decided_at, decided_seq, decided_by,
+    decision_reason, taken_back_at, take_back_reason
+FROM history_requests
 WHERE requester_id = :account_id AND decided_at <= :to_at AND coalesce(taken_back_at, decided_at) >= :from_at
 
 -- name: decisions_of
-SELECT q.*, r.patient_id FROM history_releases AS r CROSS JOIN history_requests AS q
+SELECT q.requester_id, q.state, q.criteria, q.other_names, q.animal, q.subject, q.case_number, q.decided_at, q.decided_seq, q.decided_by,
+    q.decision_reason, q.taken_back_at, q.take_back_reason, r.patient_id
+FROM history_releases AS r CROSS JOIN history_requests AS q
 WHERE r.patient_id >= :key AND r.patient_id < :key || 'g' AND r.case_number <> '' AND q.request_id = r.request_id
     AND q.decided_at || '' <= :to_at
 
 -- name: decisions_born_on sqlite
-SELECT * FROM history_requests
+SELECT requester_id, state, criteria, other_names, animal, subject, case_number, patient_ids, decided_at, decided_seq, decided_by,
+    decision_reason, taken_back_at, take_back_reason
+FROM history_requests
 WHERE criteria <> '' AND json_extract(criteria, '$.date_of_birth') = :born_on AND decided_at || '' <= :to_at
 
 -- name: decisions_born_on postgres
-SELECT * FROM history_requests
+SELECT requester_id, state, criteria, other_names, animal, subject, case_number, patient_ids, decided_at, decided_seq, decided_by,
+    decision_reason, taken_back_at, take_back_reason
+FROM history_requests
 WHERE criteria <> '' AND CAST(nullif(criteria, '') AS json) ->> 'date_of_birth' = :born_on AND decided_at || '' <= :to_at
 
 -- name: audits_born_on

@@ -174,7 +174,7 @@ def _describe_search(
         at=search.asked_at,
         act=_classify_action(search),
         outcome=_get_outcome(search),
-        requester=user.account_id if user else search.requester_id,
+        requester=user.account_id if user and search.view else search.requester_id,
         requester_name=user.name if user else None,
         role=user.role if user else None,
         on_behalf_of_name=supervisor.name if supervisor else None,

@@ -15,6 +15,10 @@ from messages.message import kinds
 
 SAMPLES = Path(__file__).parents[3] / "messages" / "samples"
 JSON_KINDS = [kind for kind, model in kinds().items() if model.content_type == JSON]
+RECORD_KIND = "dispensation.record_submitted"
+STRICT_KINDS = [kind for kind in JSON_KINDS if kind != RECORD_KIND]
+"""A record's mistakes are left to the checks of a file."""
+each_wrong_value = pytest.mark.parametrize("wrong", [{"no": "such"}, [[1]], "\u202e<script>SECRET-VALUE\0"])
 
 
 def envelope(kind: str, body: bytes) -> Envelope:
@@ -38,7 +42,7 @@ def test_a_sample_that_a_web_framework_has_parsed_is_the_same_message(kind: str)
     assert build_message(kind, message.model_dump(exclude_unset=True)) == message
 
 
-@pytest.mark.parametrize("kind", JSON_KINDS)
+@pytest.mark.parametrize("kind", STRICT_KINDS)
 def test_an_unknown_field_is_refused(kind: str) -> None:
     """The error contains its name, but not its value, which may be patient data."""
     sample = json.loads((SAMPLES / f"{kind}.json").read_text())
@@ -49,7 +53,7 @@ def test_an_unknown_field_is_refused(kind: str) -> None:
     assert "SECRET-VALUE" not in error_text
 
 
-@pytest.mark.parametrize("kind", JSON_KINDS)
+@pytest.mark.parametrize("kind", STRICT_KINDS)
 def test_an_error_names_each_missing_field(kind: str) -> None:
     sample = json.loads((SAMPLES / f"{kind}.json").read_text())
     required = [name for name, field in kinds()[kind].model_fields.items() if field.is_required()]
@@ -77,15 +81,24 @@ def test_each_sample_has_a_kind() -> None:
 
 @pytest.mark.long
 @pytest.mark.parametrize(
-    ("kind", "field"), [(kind, name) for kind in JSON_KINDS for name in kinds()[kind].model_fields]
+    ("kind", "field"), [(kind, name) for kind in STRICT_KINDS for name in kinds()[kind].model_fields]
 )
-@pytest.mark.parametrize("wrong", [{"no": "such"}, [[1]], "\u202e<script>SECRET-VALUE\0"])
+@each_wrong_value
 def test_an_error_names_the_field_without_its_value(kind: str, field: str, wrong: object) -> None:
     sample = json.loads((SAMPLES / f"{kind}.json").read_text())
     with pytest.raises(Invalid) as refused:
         decode(envelope(kind, json.dumps(sample | {field: wrong}).encode()), Limits())
     assert refused.value.faults[0].field.split(".")[0] == field
     assert "SECRET-VALUE" not in repr(refused.value) + repr(refused.value.faults)
+
+
+@pytest.mark.parametrize("field", kinds()[RECORD_KIND].model_fields)
+@each_wrong_value
+def test_a_records_flaw_names_the_field_without_its_value(field: str, wrong: object) -> None:
+    sample = json.loads((SAMPLES / f"{RECORD_KIND}.json").read_text())
+    flaws = decode(envelope(RECORD_KIND, json.dumps(sample | {field: wrong}).encode()), Limits()).as_sent.flaws
+    assert flaws[0].field.split(".")[0] == field
+    assert "SECRET-VALUE" not in repr([(flaw.field, flaw.reason) for flaw in flaws])
 
 
 WRONG: tuple[object, ...] = (
