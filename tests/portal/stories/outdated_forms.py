@@ -92,7 +92,7 @@ async def test_the_drafts_on_a_ticket_outlast_a_colleague_s_work(site):
 
     await take_step(second, "Resolve", {"Resolution": "Fixed."}, "Resolve ticket")
     await first.reload()
-    await expect(first.get_by_label("Your entry")).to_have_value("A new driver.")
+    await expect(first.get_by_label("Your entry")).to_have_value(f"A new driver.\n\n{doctor.email}")
     await check(first)
     await second.go_back()
     await expect(second.locator("main")).to_contain_text("Fixed.")
