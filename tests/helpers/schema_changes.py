@@ -1,5 +1,6 @@
 """Find changes of a JSON Schema that refuse a body which was valid before."""
 
+import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
@@ -58,7 +59,8 @@ def _narrower(position: str, old: Any, new: Any) -> Iterator[str]:
         if missing := [value for value in old.get("enum", [old.get("const")]) if value not in allowed]:
             yield f"{position} no longer allows {missing}"
     for name in ("pattern", "format"):
-        if name in new and new[name] != old.get(name):
+        # A pattern that has gained an optional group accepts all that it did.
+        if name in new and old.get(name) not in (new[name], re.sub(r"\([^()]*\)\?", "", new[name])):
             yield f"{position} has another {name}"
 
 

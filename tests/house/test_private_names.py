@@ -23,7 +23,9 @@ def test_the_product_uses_no_other_private_name():
     own = {
         "_consume",
         "_hashes",
+        "_label",
         "_left_out",
+        "_read",
         "_sanctions_by_scope",
         "_sanctions_by_serial",
         "_serve",
