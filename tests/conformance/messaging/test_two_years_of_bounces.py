@@ -58,6 +58,7 @@ async def play(site, recipients):
     return results
 
 
+@pytest.mark.release
 @pytest.mark.long
 async def test_dead_addresses_get_few_emails_and_working_ones_miss_at_most_a_month(store):
     site = MailSite(store)

@@ -237,6 +237,7 @@ async def work_one_day(site, day):
         await search(site, user, "Sam" if number == 8 else "Kim")
 
 
+@pytest.mark.release
 @pytest.mark.long
 async def test_a_month_in_which_the_office_falls_behind(site):
     """Staff answer tickets on the next working day and decide registrations after two weeks, but do no follow-ups."""
