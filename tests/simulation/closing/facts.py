@@ -134,12 +134,13 @@ class Facts:
         return {name for name, days in missing.items() if any(is_business_day(day) and day < cutoff for day in days)}
 
     def files_with_missing_records(self) -> set[str]:
-        """Return the names of the ASAP files that have a record which never arrived in good order."""
+        """Return the names of the submissions that have a record which never arrived in good order."""
         delivered = {line.key for line in self._delivered_lines()}
         return {
-            sent.message.file_name
+            getattr(sent.message, "file_name", "Single record")
             for sent in self.played.sent
-            if sent.handed and hasattr(sent.message, "file_name")
+            if sent.handed
+            and (hasattr(sent.message, "file_name") or sent.message.kind == "dispensation.record_submitted")
             if any(line.key not in delivered for line in sent.handed.lines)
         }
 
