@@ -7,7 +7,6 @@ It identifies that entry until another one registers it.
 from collections.abc import Mapping
 
 from handlers.context import AnyContext, HandlerContext
-from handlers.dispensing.registry.sales import is_sale
 from handlers.outcomes import Refuse
 from messages.dispenser import DispenserChanged, DispenserRegistered
 from store.dispensing import dispensers, number_holders
@@ -27,13 +26,12 @@ async def find_entry_to_replace(context: HandlerContext[DispenserRegistered]) ->
     if len({holder.dispenser for holder in holders.values()}) > 1:
         raise Refuse("number_taken", "These identifiers belong to more than one registered dispenser.", field="dea")
     entry = next(iter(holders.values())) if holders else await _find_by_former_numbers(context)
-    dea = context.message.dea
-    if entry is not None and ((entry.dea and entry.dea != dea) or is_sale(entry, dea)):
+    if entry is not None and entry.dea and entry.dea != context.message.dea:
         text = (
             "This number belongs to a dispenser whose DEA number is not in the message. To update that dispenser, send its DEA "
             "number in dea. Register another site without the shared NPI and NCPDP number. After a sale, use dispenser.changed."
         )
-        raise Refuse("number_taken", text, field=next(iter(holders), "dea") if dea else "dea")
+        raise Refuse("number_taken", text, field=next(iter(holders), "dea") if context.message.dea else "dea")
     return entry
 
 

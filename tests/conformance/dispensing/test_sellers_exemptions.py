@@ -2,7 +2,7 @@
 
 import pytest
 
-from messages.dispenser import DispenserChanged, DispenserClosed, DispenserExemptionDeclared, DispenserRegistered
+from messages.dispenser import DispenserChanged, DispenserClosed, DispenserExemptionDeclared
 from store.dispensing import dispensers
 from tests.helpers.reporting_month import CONTACT, DEA, ReportingMonth, june
 
@@ -38,15 +38,6 @@ async def test_only_a_sale_ends_an_exemption(month, dea, fields, is_ended, is_wa
     month.go_to(17)
     assert await month.missing_days() == ([(june(10), None)] if is_ended else [])
     assert bool(outcome.result) == is_warned
-
-
-@pytest.mark.parametrize(("dea", "code"), [(BUYER, "number_taken"), (DEA, None)])
-async def test_a_registration_is_no_way_around_a_sale_after_the_number_was_removed(month, dea, code):
-    await month.send(change(DEA, DEA, npi="1234567893"))
-    await month.send(change(DEA, None, npi="1234567893", removed=("dea",)))
-    entry = {"name": "Maple", "dispenser_kind": "pharmacy", "contact_email": CONTACT}
-    outcome = await month.send(DispenserRegistered(dea=dea, npi="1234567893", **entry))
-    assert getattr(outcome, "code", None) == code
 
 
 async def test_a_return_to_a_former_number_is_no_sale(month):
